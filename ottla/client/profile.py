@@ -19,7 +19,6 @@ the profile's password is not used: see :func:`completed`.
 
 from __future__ import annotations
 
-import codecs
 import os
 import re
 import stat
@@ -30,6 +29,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from ottla.config.text import NotTextError, decode_text
 from ottla.config.user_directories import user_directory
 from ottla.model.errors import InvalidConfigError
 from ottla.runtime.host import IS_UNIX
@@ -251,14 +251,17 @@ def _read(file: Path) -> dict[str, Any]:
         with file.open("rb") as stream:
             status = os.fstat(stream.fileno())
             content = stream.read(PROFILE_BYTES_MAX)
-        values = tomllib.loads(content.removeprefix(codecs.BOM_UTF8).decode())
+        text = decode_text(content)
+        values = tomllib.loads(text)
     except OSError as error:
         raise InvalidConfigError(f"cannot read the profile {file}: {error.strerror}") from error
+    except NotTextError as error:
+        raise InvalidConfigError(f"the profile {file} {error}") from None
     except ValueError as error:
         # The parser's message may repeat a secret.
         raise InvalidConfigError(
-            f"line {_line_of(error, content)} of the profile {file} is not valid TOML; write lines "
-            'such as username = "billing", in UTF-8'
+            f"line {_line_of(error, text)} of the profile {file} is not valid TOML; write lines "
+            'such as username = "billing"'
         ) from None
     for name, value in values.items():
         if name not in _KEYS:
@@ -276,12 +279,10 @@ def _read(file: Path) -> dict[str, Any]:
     return values
 
 
-def _line_of(error: ValueError, content: bytes) -> int:
-    """Return the line at which decoding or parsing failed."""
-    if isinstance(error, UnicodeDecodeError):
-        return error.object.count(b"\n", 0, error.start) + 1
+def _line_of(error: ValueError, text: str) -> int:
+    """Return the line at which parsing failed."""
     found = re.search(r"\(at line (\d+), column \d+\)$", str(error))
-    return int(found[1]) if found else len(content.splitlines())
+    return int(found[1]) if found else len(text.splitlines())
 
 
 def _check_private(file: Path, status: os.stat_result) -> None:

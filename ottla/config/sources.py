@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
 from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
-from ottla.config.text import decode_text
+from ottla.config.text import NotTextError, decode_text
 from ottla.config.user_directories import user_directory
 
 ENVIRONMENT_PREFIX: Final = "OTTLA_"
@@ -156,10 +156,8 @@ def settings_in_file(file: Path) -> list[Found]:
     try:
         text = decode_text(content)
         document = tomllib.loads(text)
-    except UnicodeDecodeError as error:
-        raise BadConfigurationError(
-            [f"{file} is not valid TOML: {error.reason} at byte {error.start}; save it as UTF-8"]
-        ) from error
+    except NotTextError as error:
+        raise BadConfigurationError([f"{file} {error}"]) from error
     except tomllib.TOMLDecodeError as error:
         raise BadConfigurationError([f"{file} is not valid TOML: {error}"]) from error
     lines = _lines_by_key(text)

@@ -1,89 +1,47 @@
-"""Decodes text files according to their byte order mark, and removes the mark.
+"""Decodes the text that users give to Ottla: settings, schemas and the lines to produce.
 
-Windows editors put a mark before UTF-8, and PowerShell's ``>`` writes UTF-16. All user text
-(configuration files, lines to produce) is read through this module. Text without a mark is passed
-unchanged: code pages cannot be distinguished, and nothing is guessed.
+Text is in the encoding that its byte order mark indicates. Windows editors put a mark before UTF-8,
+and PowerShell's ``>`` writes UTF-16. Without a mark, it is UTF-8 unless the user names an encoding.
+Nothing is guessed, because most bytes are valid in every code page, and mean other letters in each.
+
+Text has no zero bytes. Otherwise UTF-16 without a mark would pass as UTF-8, and so would archives.
 """
 
 from __future__ import annotations
 
 import codecs
-from typing import Final, NamedTuple
+from typing import Final
+
+import webencodings
+
+INVALID: Final = "\0"
+"""In decoded text, stands for bytes that are not text in its encoding."""
+
+_AS_INVALID: Final = "ottla.invalid"
+codecs.register_error(_AS_INVALID, lambda error: (INVALID, error.end))  # type: ignore[attr-defined]
 
 
-class Mark(NamedTuple):
-    """A byte order mark, and the encoding of the bytes behind it."""
+class NotTextError(ValueError):
+    """A file is not text; the message follows the file's name."""
 
-    content: bytes
-    encoding: str
-    name: str
-    """As people know it."""
+    def __init__(self, line: int) -> None:
+        super().__init__(f"has bytes in line {line:,} that are not UTF-8 text; save it as UTF-8")
 
 
-MARKS: Final = (
-    # UTF-32's mark begins with that of UTF-16, so it is looked for first.
-    Mark(codecs.BOM_UTF32_LE, "utf-32-le", "UTF-32"),
-    Mark(codecs.BOM_UTF32_BE, "utf-32-be", "UTF-32"),
-    Mark(codecs.BOM_UTF8, "utf-8", "UTF-8"),
-    Mark(codecs.BOM_UTF16_LE, "utf-16-le", "UTF-16"),
-    Mark(codecs.BOM_UTF16_BE, "utf-16-be", "UTF-16"),
-)
-
-
-def find_mark(head: bytes) -> Mark | None:
-    """Return the mark that ``head`` begins with, if any."""
-    return next((mark for mark in MARKS if head.startswith(mark.content)), None)
+def text_decoder(encoding: str = "utf-8") -> codecs.IncrementalDecoder:
+    """Return a decoder for a stream, whose caller must look for :data:`INVALID`."""
+    codec = codecs.lookup(encoding)
+    if codec.name.startswith("utf-32"):  # its mark begins like that of UTF-16
+        return codec.incrementaldecoder(_AS_INVALID)
+    decoder: codecs.IncrementalDecoder = webencodings.IncrementalDecoder(
+        webencodings.Encoding(codec.name, codec), _AS_INVALID
+    )
+    return decoder
 
 
 def decode_text(content: bytes) -> str:
-    """Return a whole file's text: in the encoding that its mark names, in UTF-8 without one.
-
-    Raises :exc:`UnicodeDecodeError`.
-    """
-    mark = find_mark(content)
-    return content.decode() if mark is None else content[len(mark.content) :].decode(mark.encoding)
-
-
-class Utf8Stream:
-    """Turns a stream of text into UTF-8 without a mark.
-
-    A stream that begins with no mark passes unchanged, whatever bytes it holds.
-    """
-
-    def __init__(self) -> None:
-        self.mark: Mark | None = None
-        self._head: bytes | None = b""
-        """What came so far, while it may still become a mark; ``None``: that is decided."""
-        self._decoder: codecs.IncrementalDecoder | None = None
-
-    def feed(self, chunk: bytes) -> bytes:
-        """Return what can be decoded of ``chunk`` and of what was held back.
-
-        Raises :exc:`UnicodeDecodeError` if it is not in the encoding that its mark names.
-        """
-        if self._head is not None:
-            self._head += chunk
-            if _may_become_a_mark(self._head):
-                return b""
-            chunk = self._begin()
-        return chunk if self._decoder is None else self._decoder.decode(chunk).encode()
-
-    def end(self) -> bytes:
-        """Return what was held back; raises :exc:`UnicodeDecodeError` if a character is cut off."""
-        rest = b"" if self._head is None else self._begin()
-        return rest if self._decoder is None else self._decoder.decode(rest, final=True).encode()
-
-    def _begin(self) -> bytes:
-        """Decide by the head; return what is behind the mark."""
-        head, self._head = self._head, None
-        assert head is not None
-        self.mark = find_mark(head)
-        if self.mark is None:
-            return head
-        if self.mark.encoding != "utf-8":  # which needs no decoding, and may hold other bytes
-            self._decoder = codecs.getincrementaldecoder(self.mark.encoding)()
-        return head[len(self.mark.content) :]
-
-
-def _may_become_a_mark(head: bytes) -> bool:
-    return any(len(head) < len(mark.content) and mark.content.startswith(head) for mark in MARKS)
+    """Return the text of a whole file; raises :exc:`NotTextError`."""
+    text, invalid, _ = text_decoder().decode(content, final=True).partition(INVALID)
+    if invalid:
+        raise NotTextError(text.count("\n") + 1)
+    return text

@@ -227,6 +227,21 @@ def test_file_may_be_json_or_properties(worker, tmp_path, text):
     assert worker.configs["any"] == {"connector.class": "A", "tasks.max": "2"}
 
 
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_file_that_windows_saved_is_read(worker, tmp_path, encoding):
+    (tmp_path / "file").write_text("connector.class=A\r\n", encoding)
+
+    assert connect("add", "any", "--config", str(tmp_path / "file")) == 0
+    assert worker.configs["any"] == {"connector.class": "A"}
+
+
+def test_file_in_a_code_page_is_rejected_with_its_line(worker, tmp_path, capsys):
+    (tmp_path / "file").write_text("connector.class=A\ncity=Wrocław\n", "cp1250")
+
+    assert connect("add", "any", "--config", str(tmp_path / "file")) == 1
+    assert "line 2 that are not UTF-8" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

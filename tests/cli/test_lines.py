@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.cli.records.line_records import key_parser
+from ottla.cli.records.line_records import BadLineError, key_parser
 from ottla.cli.records.lines import (
     LINE_BYTES_MAX,
     LineReader,
@@ -87,15 +87,59 @@ def as_text(*chunks: bytes, **options) -> tuple[list[bytes], str]:
 def test_text_of_windows_has_lines_without_mark_and_return() -> None:
     assert as_text(b"\xef\xbb\xbfa:1\r", b"\nb:2\r\n\r\nlast") == (
         [b"a:1", b"b:2", b"", b"last"],
-        r"the byte order mark of UTF-8 and the \r of line ends",
+        r"the \r of line ends",
     )
 
 
-def test_text_of_powershell_becomes_utf_8() -> None:
-    lines, left_out = as_text("grüße\r\nan alle".encode("utf-16"))
+def pieces_of(content, size):
+    return [content[start : start + size] for start in range(0, len(content), size)]
 
-    assert lines == ["grüße".encode(), b"an alle"]
-    assert "UTF-16" in left_out
+
+@pytest.mark.parametrize("size", [1, 3, 1_000])
+@pytest.mark.parametrize(
+    ("written", "specified"),
+    [
+        ("utf-8", None),
+        ("utf-16-le", None),
+        ("utf-16-be", None),
+        ("utf-16-le", "cp1252"),
+        ("utf-8", "cp1252"),
+        ("utf-32-le", "utf-32"),
+        ("utf-32-be", "utf-32-be"),
+    ],
+)
+def test_byte_order_mark_gives_the_encoding_wherever_the_chunks_end(written, specified, size):
+    content = "\ufeffgrüße\r\n\ufeff€ 𝄞".encode(written)
+
+    lines, _ = as_text(*pieces_of(content, size), encoding=specified)
+
+    assert lines == ["grüße".encode(), "€ 𝄞".encode()]
+
+
+@pytest.mark.parametrize("size", [1, 3, 1_000])
+@pytest.mark.parametrize(
+    ("content", "line", "options"),
+    [
+        ("a\r\nb\r\nWrocław\r\nc".encode("cp1250"), 3, {}),
+        ("a\rb\rWrocław\rc".encode("cp1250"), 3, {"splits_at_cr": True}),
+        ("a\nü".encode()[:-1], 2, {}),
+        ("a\nb\n".encode("utf-16")[:-1], 2, {}),
+        (b"a\n\x81\n", 2, {"encoding": "cp1252"}),
+        ("a\nb\n".encode("utf-16-le"), 1, {}),
+        ("a\nb\n".encode("utf-16-le"), 1, {"encoding": "utf-16"}),
+        ("a\nb\n".encode("utf-32"), 1, {}),
+        (b"a\n\0b\r\n", 2, {}),
+    ],
+)
+def test_first_line_that_is_not_text_is_named_wherever_the_chunks_end(content, line, options, size):
+    with pytest.raises(BadLineError, match=r"--encoding.*--raw") as rejected:
+        as_text(*pieces_of(content, size), **options)
+
+    assert rejected.value.line == line
+
+
+def test_first_line_that_is_shorter_than_a_byte_order_mark_is_not_held_back():
+    assert TextLines().split(b"1\n") == [b"1"]
 
 
 @given(st.lists(st.text("a\r\n", min_size=1, max_size=4)))
@@ -112,31 +156,9 @@ def test_cr_inside_a_line_is_data_if_the_input_has_an_lf(chunks):
     assert lines == re.split(rb"\r?\n", "".join(chunks).encode() + b"\n")[:-1]
 
 
-def test_cr_ends_lines_in_input_without_lf():
-    assert as_text(b"a\rb", b"\r\rlast") == ([b"a", b"b", b"", b"last"], r"the \r of line ends")
-
-
-@pytest.mark.slow
-def test_input_without_lf_is_held_back_only_up_to_the_longest_line():
-    line = b"a" * (LINE_BYTES_MAX // 2)
-    splitter = TextLines()
-
-    assert [len(splitter.split(line + b"\r")) for _ in range(3)] == [0, 2, 1]
-
-
-async def test_stop_releases_the_lines_that_waited_for_an_lf(pipe: Pipe):
-    reader = LineReader(pipe.read_end, TextLines())
-    chunks = reader.chunks()
-    pipe.write(b"a\rb\rhalf")
-    assert await anext(chunks) == []
-
-    reader.stop()
-
-    assert [lines async for lines in chunks] == [[b"a", b"b"]]
-
-
-def test_return_is_data_in_binary_input() -> None:
-    assert as_text(b"\0a\rb\n", b"c\r\n") == ([b"\0a\rb", b"c\r"], "")
+def test_input_with_cr_but_no_lf_is_rejected_with_the_option_that_splits_it():
+    with pytest.raises(BadLineError, match="--split-at-cr"):
+        as_text(b"a\rb", b"\r\rlast")
 
 
 async def test_file_is_read_to_its_end(tmp_path: Path) -> None:

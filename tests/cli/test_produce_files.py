@@ -15,6 +15,7 @@ from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.csv_types import CsvTypes
 from ottla.cli.records.inputs import InputFormat, open_inputs
+from ottla.cli.records.line_records import BadLineError
 from ottla.cli.records.parquet_folders import folder_columns
 from ottla.record.tabular import text_cell
 
@@ -53,15 +54,21 @@ async def test_raw_input_is_not_decompressed(tmp_path):
     [
         (LONG[:-9], "cannot decompress"),
         (LONG[:-8] + bytes(8), "cannot decompress"),
-        (gzip.compress(tarfile.TarInfo("a").tobuf()), "tar archive"),
     ],
-    ids=["truncated", "checksum", "tar"],
+    ids=["truncated", "checksum"],
 )
-async def test_gzip_file_that_is_not_whole_text_is_rejected(tmp_path, content, problem):
+async def test_gzip_file_that_is_not_whole_is_rejected(tmp_path, content, problem):
     (tmp_path / "a.gz").write_bytes(content)
 
     with pytest.raises(CommandError, match=problem):
         await lines_of(tmp_path / "a.gz")
+
+
+async def test_archive_in_gzip_is_not_cut_into_lines(tmp_path):
+    (tmp_path / "a.tar.gz").write_bytes(gzip.compress(tarfile.TarInfo("a").tobuf()))
+
+    with pytest.raises(BadLineError, match="is not UTF-8 text"):
+        await lines_of(tmp_path / "a.tar.gz")
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,6 @@
 import csv
 import io
 import json
-import os
 from contextlib import suppress
 
 import pytest
@@ -59,8 +58,6 @@ SPELLINGS = {
     "declared delimiter": "sep=:\n" + SEMICOLONS.replace(";", ":"),
     "utf-8 with mark": TABLE.encode("utf-8-sig"),
     "utf-16": TABLE.encode("utf-16"),
-    "utf-16 without mark": TABLE.encode("utf-16-be"),
-    "windows-1252": TABLE.encode("cp1252"),
     "blank rows": TABLE + ",,\n\n\x1a",
     "trailing delimiters": 'id,name,note,\n007,Jürgen,"a, b",\n2,Zoë,"two\nlines",',
     "spaces": 'id, name, note\n007, Jürgen, "a, b"\n2, Zoë, "two\nlines"\n',
@@ -137,12 +134,12 @@ JSON_VALUES = st.recursive(
 
 @given(st.lists(JSON_VALUES, max_size=4), st.sampled_from([None, 2, "\t"]), st.integers(1, 9))
 def test_array_gives_its_elements_however_it_arrives(elements, indent, size):
-    text = json.dumps(elements, indent=indent, ensure_ascii=False).encode()
-    pieces = [text[start : start + size] for start in range(0, len(text), size)]
+    text = json.dumps(elements, indent=indent, ensure_ascii=False)
+    pieces = [text[start : start + size].encode() for start in range(0, len(text), size)]
 
     assert parse_all("a.json", pieces)[0] == elements
     with pytest.raises(BadLineError, match=r"complete|not valid"):
-        parse_all("a.json", [text[: -min(size, len(text) - 1)]])
+        parse_all("a.json", [text[: -min(size, len(text) - 1)].encode()])
 
 
 @pytest.mark.parametrize(
@@ -171,15 +168,10 @@ def test_list_inside_the_only_object_is_pointed_out():
     [
         ("a.jsonl", '{"a": 1}\n\n{"a": 2, "b', 3, "incomplete"),
         ("a.jsonl", '# export\n{"a": 1}', 1, "not valid JSON"),
-        ("a.jsonl", b'{"a": "\xe9"}', 1, "--encoding"),
-        ("a.json", b'[\n"\xe9"]', 2, "--encoding"),
         ("a.json", "[\n1,\n2,\n]", 4, "not valid JSON"),
         ("a.json", "[\n1\n2]", 3, "comma"),
         ("a.json", "[1]\n[2]\n", 2, "--input-format jsonl"),
         ("a.json", "2026-01-31 started\n", 1, "not valid JSON"),
-        ("a.txt", '[\n  {"a": 1}\n]\n', 1, "--input-format json"),
-        ("a.xml", '<?xml version="1.0"?>\n<a>\n</a>\n', 1, "XML"),
-        ("a.yaml", "a: 1\n", 1, "YAML"),
     ],
 )
 async def test_file_that_is_not_made_of_records_is_only_sent_on_request(
@@ -189,30 +181,44 @@ async def test_file_that_is_not_made_of_records_is_only_sent_on_request(
         await read(content, name)
 
     assert rejected.value.line == line
-    lines = (content.encode() if isinstance(content, str) else content).splitlines()
+    lines = content.encode().splitlines()
     assert [value for _, value in await read(content, name, syntax="lines")] == lines
 
 
-@pytest.mark.parametrize("content", ["[1] a\n[2] b\n", "{main} a\n", "<a>1</a>\n<a>2</a>\n"])
-async def test_log_that_only_resembles_a_document_is_sent(read, capsys, content):
-    assert len(await read(content, "a.log")) == content.count("\n")
-    assert not capsys.readouterr().err
+@pytest.mark.parametrize("name", ["a.xml", "a.YAML", "a.html.gz"])
+async def test_file_that_is_named_as_a_document_is_only_sent_on_request(read, name):
+    with pytest.raises(CommandError, match="--input-format lines"):
+        await read("a\nb\n", name)
+
+    assert len(await read("a\nb\n", name, syntax="lines")) == 2
 
 
-async def test_indented_json_in_a_pipe_is_sent_as_lines_with_a_warning(capsys):
-    reading, writing = os.pipe()
-    os.write(writing, b"[\n1\n]\n")
-    os.close(writing)
-    source = Input(f"/dev/fd/{reading}", InputFormat())
-    os.close(reading)
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("a.csv", "city\nWrocław\n"),
+        ("a.log", 'city\n{"city": "Wrocław"}\n'),
+        ("a.jsonl", '{}\n{"city": "Wrocław"}\n'),
+        ("a.json", '[\n{"city": "Wrocław"}]'),
+    ],
+)
+@pytest.mark.parametrize(("encoding", "line"), [("cp1250", 2), ("utf-16-be", 1)])
+async def test_encoding_without_a_mark_must_be_specified(read, name, text, encoding, line):
+    with pytest.raises(BadLineError, match="--encoding") as rejected:
+        await read(text.encode(encoding), name)
 
-    assert [lines async for lines in source.lines(source.parser())] == [[b"[", b"1", b"]"]]
-    assert "--input-format json" in capsys.readouterr().err
+    assert rejected.value.line == line
+    records = await read(text.encode(encoding), name, encoding=encoding)
+    assert json.loads(records[-1][1]) == {"city": "Wrocław"}
 
 
-async def test_log_in_utf_16_without_a_mark_is_rejected(read):
-    with pytest.raises(CommandError, match="--encoding utf-16-le"):
-        await read("a line of a log\n".encode("utf-16-le"), "a.log")
+@pytest.mark.parametrize("content", [b"\x89PNG\r\n\x1a\n", b"notes.txt\0\0\0ustar\n"])
+async def test_binary_file_is_only_cut_into_lines_on_request(read, content):
+    with pytest.raises(BadLineError, match="--raw"):
+        await read(content, "a.bin")
+
+    records = await read(content, "a.bin", is_raw=True)
+    assert [value for _, value in records] == content.split(b"\n")[:-1]
 
 
 async def test_unnamed_index_column_is_kept(read):
@@ -239,7 +245,6 @@ def test_row_whose_lines_arrive_separately_is_one_record():
         ('a\tb\n1\t"x\n2\ty"\n', 2, "--no-quotes", {"csv": CsvOptions(has_quotes=False)}),
         ('a\tb\n1\t"x"\n', 2, "--quotes", {"csv": CsvOptions(has_quotes=True)}),
         ('a\tb\n1\t"x" y\n', 2, "--no-quotes", {"csv": CsvOptions(has_quotes=False)}),
-        ('{"a": 1, "b": 2}\n', 1, "--input-format json", {"syntax": "json"}),
         ("a,a\nx,y\n", 1, "--columns", {"csv": CsvOptions(header_line=1, columns=("a", "b"))}),
         ("a,b\nx,Москва\n".encode("cp1251"), 2, "--encoding", {"encoding": "cp1251"}),
         ("a,b\nx,ü\n".encode() + b"y,\xfc\n", 3, "--encoding", {"encoding": "latin-1"}),

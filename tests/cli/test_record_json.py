@@ -72,13 +72,6 @@ def test_blank_line_is_nothing(line: bytes) -> None:
     assert decode_record(line) is None
 
 
-def test_mark_of_a_file_that_was_put_behind_another_is_left_out() -> None:
-    record = decode_record(b'\xef\xbb\xbf{"value": "v"}')
-
-    assert record is not None
-    assert record.value == b"v"
-
-
 def test_only_a_value_is_needed() -> None:
     record = decode_record(b'{"value": null}')
 
@@ -91,8 +84,6 @@ def test_only_a_value_is_needed() -> None:
         (b"plain text", "is not a JSON object such as"),
         (b'"text"', "is not a JSON object such as"),
         (b"[" * 100_000, "is not a JSON object such as"),
-        (b'{"value": "caf\xe9"}', "is not valid UTF-8 at byte 15"),
-        ('{"value": "v"}'.encode("utf-16-le"), "--encoding utf-16-le"),
         (b'{"key": "k"}', 'has no "value"'),
         (b'{"user": "alice"}', "omit --json to send each line as a value"),
         (b'{"value": "v", "key": {"a": 1}}', "omit --json to send each line as a value"),

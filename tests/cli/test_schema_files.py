@@ -21,7 +21,7 @@ def read(tmp_path):
     return read_file
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
 def test_encoding_and_line_ends_do_not_change_the_schema(read, encoding, line_end):
     assert read("a.avsc", RECORD.replace("\n", line_end).encode(encoding)) == ("AVRO", RECORD)

@@ -234,7 +234,7 @@ def test_file_that_is_not_toml_is_answered_with_the_place(sources: Sources) -> N
 def test_file_that_is_not_text_is_refused(sources: Sources) -> None:
     sources.file.write_bytes(b"\x89PNG")
 
-    assert "is not valid TOML" in sources.problems()[0]
+    assert "in line 1 that are not UTF-8 text" in sources.problems()[0]
     assert "save it as UTF-8" in sources.problems()[0]
 
 

@@ -60,7 +60,8 @@ def _csv(site, original, draw, options=()):
     writer.writerow(each.name for each in original.columns)
     for row in original.written:
         writer.writerow(str(x).lower() if isinstance(x, bool) else x for x in row.values())
-    _produce(site, original, _saved(site, draw, "rows.csv", text.getvalue().encode()), *options)
+    data = text.getvalue().encode(draw.choice(["utf-8", "utf-8", "utf-8-sig", "utf-16"]))
+    _produce(site, original, _saved(site, draw, "rows.csv", data), *options)
 
 
 def _json_lines(site, original, draw):

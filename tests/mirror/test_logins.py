@@ -111,6 +111,13 @@ def test_mistake_is_named_without_the_secret(read, text, words):
     assert "hunter2" not in str(caught.value)
 
 
+def test_file_in_a_code_page_is_rejected_with_its_line(tmp_path):
+    (tmp_path / "client.properties").write_text("sasl.username=a\nsasl.password=hasło", "cp1250")
+
+    with pytest.raises(InvalidConfigError, match="line 2 that are not UTF-8"):
+        read_access(tmp_path / "client.properties")
+
+
 def test_address_may_have_a_scheme():
     assert parse_servers("kafka://a:1,b:2/") == parse_servers("SASL_SSL://a:1,SASL_SSL://b:2")
 

@@ -136,7 +136,9 @@ FORMS = {
     "CSV with a byte order mark": text_file("t.csv", as_csv, encoding="utf-8-sig"),
     "CSV in gzip": text_file("t.csv.gz", as_csv),
     "CSV in UTF-16": like_plain_csv("t.csv", as_csv, encoding="utf-16"),
-    "CSV in Windows-1252": like_plain_csv("t.csv", as_csv, encoding="cp1252"),
+    "CSV in Windows-1252": like_plain_csv(
+        "t.csv", as_csv, "--encoding", "cp1252", encoding="cp1252"
+    ),
     "CSV with a title": like_plain_csv("t.csv", partial(as_csv, title="Orders\n\n")),
     "CSV under another name": like_plain_csv("t.txt", as_csv, "--csv"),
     "CSV in two files": two_files,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TextIO
+from typing import BinaryIO
 
 import click
 
@@ -99,7 +99,7 @@ def connect() -> None:
     "--config",
     "config_file",
     metavar="FILE",
-    type=click.File(),
+    type=click.File("rb"),
     help="File with worker settings, as JSON or KEY=VALUE lines. Its security.*, ssl.* and sasl.* "
     "also apply to the connectors.",
 )
@@ -132,7 +132,7 @@ def up(
     host: str,
     port: int,
     heap: str,
-    config_file: TextIO | None,
+    config_file: BinaryIO | None,
     settings: Sequence[str],
     log_level: str,
     metrics_listen: Address | None,
@@ -213,7 +213,7 @@ def up(
     "--config",
     "config_file",
     metavar="FILE",
-    type=click.File(),
+    type=click.File("rb"),
     help="File with the settings of any connector, or with further ones for --from kafka://, such "
     "as logins. It has JSON or KEY=VALUE lines; - is standard input.",
 )
@@ -241,7 +241,7 @@ def add(
     topics: Sequence[str],
     groups: Sequence[str],
     since_promotion: bool,
-    config_file: TextIO | None,
+    config_file: BinaryIO | None,
     settings: Sequence[str],
     replace: bool,
     wait: bool,

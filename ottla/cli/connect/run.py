@@ -14,6 +14,7 @@ import msgspec
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.config.text import NotTextError, decode_text
 from ottla.connect import mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.plugin import PACKAGE
@@ -77,8 +78,12 @@ def config_of(
         return postgres.connector_config(name, source, tables, os.environ, excluded_tables)
 
 
-def read_config(text: str) -> dict[str, str]:
+def read_config(content: bytes) -> dict[str, str]:
     """Return the settings in a file: JSON, with or without a name around them, or properties."""
+    try:
+        text = decode_text(content)
+    except NotTextError as error:
+        raise CommandError(f"the --config file {error}") from None
     if text.lstrip().startswith("{"):
         try:
             document = json.loads(text)

@@ -4,6 +4,9 @@ The delimiter is the candidate that gives the most rows the same number of field
 first row that names the table's columns; shorter rows above it are titles. When two readings are
 equally plausible, detection fails with the option that decides it, because a wrong guess would put
 records into a topic that cannot be taken out again.
+
+:class:`csv.Sniffer` reads other files. It fails on a title or on a single column, and where two
+delimiters fit, it silently takes the comma.
 """
 
 from __future__ import annotations

@@ -40,45 +40,6 @@ _TOTALS: Final = frozenset({"total", "totals", "grand total", "sum", "summe", "g
 _ALWAYS_QUOTED: Final = ",;"
 """Delimiters that are too common in text for a format without quotes."""
 
-_FOREIGN_LETTERS: Final = 4
-"""Western European text has fewer consecutive non-ASCII letters; Cyrillic or Chinese has more."""
-
-_NON_ASCII: Final = bytes(byte >> 7 for byte in range(256))
-"""A translation table: 1 for a non-ASCII byte, otherwise 0."""
-
-
-class _Decoder:
-    """Decodes UTF-8 or Windows-1252; the first line that is not ASCII decides which."""
-
-    def __init__(self) -> None:
-        self.is_windows: bool | None = None
-
-    def decode(self, line: bytes, number: int) -> str:
-        if b"\0" in line:
-            raise BadLineError(
-                number, "contains a zero byte, so this is not CSV text; check --encoding"
-            )
-        if line.isascii():
-            return line.decode()
-        try:
-            text, is_windows = line.decode(), False
-        except UnicodeDecodeError:
-            text, is_windows = line.decode("cp1252", "replace"), True
-            if "\ufffd" in text or b"\1" * _FOREIGN_LETTERS in line.translate(_NON_ASCII):
-                raise BadLineError(
-                    number,
-                    "is neither UTF-8 nor Windows-1252; specify its encoding, such as --encoding "
-                    "cp1251",
-                ) from None
-        if self.is_windows not in {None, is_windows}:
-            raise BadLineError(
-                number,
-                f"is {'not ' * is_windows}UTF-8, unlike the lines before it; save the file as "
-                "UTF-8, or specify --encoding",
-            )
-        self.is_windows = is_windows
-        return text.removeprefix("\ufeff")  # concatenated files each have a byte order mark
-
 
 class CsvRecords(LineRecords):
     """Reads one CSV input."""
@@ -107,7 +68,6 @@ class CsvRecords(LineRecords):
         self._declares_types = declares_types
         self.observe: Callable[[int, Mapping[str, str], Cells], None] | None = None
         """Is called with the line number and the cells of each value."""
-        self._decoder = _Decoder()
         self._layout: Layout | None = None
         self._fields: dict[int, str] = {}
         """The name in the record of each column that is sent, by index."""
@@ -141,8 +101,7 @@ class CsvRecords(LineRecords):
         header = f"header in line {layout.header_line}" if layout.header_line else "no header"
         sentences = [
             (
-                f"CSV{' in Windows-1252' * bool(self._decoder.is_windows)}, delimiter "
-                f"{shown(layout.delimiter)}, {header}, columns "
+                f"CSV, delimiter {shown(layout.delimiter)}, {header}, columns "
                 f"{', '.join(filter(None, layout.columns))}"
             )
         ]
@@ -180,10 +139,8 @@ class CsvRecords(LineRecords):
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
         """Return the records that these lines complete; raises :exc:`BadLineError`."""
-        for line in lines:
-            self.lines_read += 1
-            text = self._decoder.decode(line, self.lines_read)
-            self._pending.append(text.removesuffix(_END_OF_FILE) + "\n")
+        self.lines_read += len(lines)
+        self._pending += (line.decode().removesuffix(_END_OF_FILE) + "\n" for line in lines)
         if self._layout is None and len(self._pending) < self._sample_lines():
             return []
         return self._take(is_end=False)

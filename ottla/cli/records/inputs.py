@@ -5,17 +5,19 @@ from __future__ import annotations
 import asyncio
 import gzip
 import os
+import re
 import stat
 import sys
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import PurePath
 from typing import Final, Literal
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.cli.records import file_kinds, parquet_folders
+from ottla.cli.records import parquet_folders
 from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.column_types import ColumnTypes
 from ottla.cli.records.csv_layout import CsvOptions
@@ -62,6 +64,11 @@ _SYNTAX_OF_SUFFIX: Final[dict[str, Syntax]] = {
     ".parquet": "parquet",
 }
 
+_DOCUMENT_SUFFIXES: Final = frozenset(
+    {".xlsx", ".xls", ".ods", ".xml", ".html", ".yaml", ".yml", ".toml"}
+)
+"""Formats in which a line is not a record."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InputFormat:
@@ -90,18 +97,13 @@ class InputFormat:
         """Whether records can have keys."""
         return bool(self.is_json or self.key_separator or self.key_field or self.deletes)
 
-    @property
-    def parses_json(self) -> bool:
-        """Whether a line that is not JSON would be rejected anyway."""
-        return bool(self.is_json or self.key_field or self.timestamp_field or self.with_schemas)
-
     def syntax_of(self, name: str) -> Syntax:
         """Return how the input of this name is read."""
         if self.syntax is not None:
             return self.syntax
         if _is_folder(name):
             return "parquet"
-        syntax = _SYNTAX_OF_SUFFIX.get(file_kinds.suffix_of(name), "lines")
+        syntax = _SYNTAX_OF_SUFFIX.get(_suffix_of(name), "lines")
         if self.is_raw or self.key_separator is not None or (self.is_json and syntax != "json"):
             return "lines"
         return syntax
@@ -159,6 +161,11 @@ class InputFormat:
         return parse or (parse_value if self.with_schemas else None)
 
 
+def _suffix_of(name: str) -> str:
+    """Return the suffix that gives a file's format, such as ``.csv`` for ``a.CSV.gz``."""
+    return PurePath(re.sub(r"\.gz(ip)?$", "", name.lower())).suffix
+
+
 def _is_folder(name: str) -> bool:
     return name != STANDARD_INPUT and os.path.isdir(name)  # noqa: PTH112 -- it never raises
 
@@ -192,9 +199,6 @@ class Input:
         self.folder = folder
         """The folder that the user named instead of this file, if any."""
         self.folder_columns: Mapping[str, object] = {}
-        self._is_text = not (input_format.is_raw or (self.syntax == "lines" and self.is_standard))
-        """Otherwise the lines may have any bytes."""
-        self._is_start_checked = input_format.syntax is not None or input_format.is_raw
         self._descriptor: int | None = None
         """Stays open, unless this is a named regular file: there may be thousands of those."""
         self._start = 0
@@ -205,15 +209,15 @@ class Input:
             mode = os.fstat(descriptor).st_mode
             self.is_regular = stat.S_ISREG(mode)
             self.is_terminal = os.isatty(descriptor)
-            head, unzips = b"", self._is_text and self.syntax != "parquet"
+            head = b""
             if self.is_regular or stat.S_ISDIR(mode):
                 self._start = os.lseek(descriptor, 0, os.SEEK_CUR)
-                head = next(read_chunks(descriptor, unzips=unzips), b"")
+                head = next(read_chunks(descriptor, unzips=False), b"")
         if self.is_regular and not self.is_standard:
             os.close(descriptor)
         else:
             self._descriptor = descriptor
-        self._check_head(head[: file_kinds.SIGNATURE_BYTES])
+        self._check_format(head)
 
     @property
     def is_standard(self) -> bool:
@@ -242,7 +246,6 @@ class Input:
 
         Raises :exc:`CommandError`, or :exc:`BadLineError` with the line number from ``parser``.
         """
-        options = self._format
         with self._reading():
             descriptor = self._descriptor
             if descriptor is None:
@@ -258,30 +261,24 @@ class Input:
                             break
                 return
             self._reader = LineReader(
-                descriptor, self._splitter(), closes=self._descriptor is None, unzips=self._is_text
+                descriptor,
+                self._splitter(),
+                closes=self._descriptor is None,
+                unzips=not self._format.is_raw,
             )
             try:
                 async for lines in self._reader.chunks():
-                    if lines and not self._is_start_checked:
-                        self._is_start_checked = True
-                        self._check_start(lines[: file_kinds.SAMPLE_LINES])
                     yield lines
             except LineTooLongError:
                 raise BadLineError(
                     parser.lines_read + 1,
-                    f"is longer than {LINE_BYTES_MAX:,} bytes, the limit for a record; check that "
-                    "the input is text",
-                ) from None
-            except UnicodeError:
-                expected = options.encoding or "text in the encoding that its first bytes indicate"
-                raise BadLineError(
-                    parser.lines_read + 1,
-                    f"or a later line is not valid {expected}; specify the right --encoding, or "
-                    "send the bytes unchanged with --raw",
+                    f"is longer than {LINE_BYTES_MAX:,} bytes, the limit for a record; if lines "
+                    "end with CR, specify --split-at-cr",
                 ) from None
 
-    def _check_head(self, head: bytes) -> None:
-        """Reject a file that is not text. Standard input may have any lines."""
+    def _check_format(self, head: bytes) -> None:
+        """Reject an input that cannot be read in its format."""
+        options = self._format
         if self.syntax == "parquet":
             if not self.is_regular:
                 raise CommandError(
@@ -290,34 +287,17 @@ class Input:
             if head.startswith(GZIP_START):
                 raise CommandError(f"{self.name} is Parquet inside gzip; decompress it first")
             return
-        if self.syntax == "csv" and self._format.cells.is_typed and not self.is_regular:
+        if self.syntax == "csv" and options.cells.is_typed and not self.is_regular:
             raise CommandError(
                 f"{self.name} is not a file, and --typed reads all rows before it sends any; save "
                 "it first"
             )
-        if not self._is_text:
-            return
-        if problem := file_kinds.why_not_text(head):
-            raise CommandError(f"{self.name} {problem} (--raw sends any bytes, split at LF)")
-        is_decoded = self.syntax != "lines" or self._format.is_json or self._format.encoding
-        if not is_decoded and file_kinds.is_unmarked_utf16(head):
+        suffix = _suffix_of(self._path)
+        if suffix in _DOCUMENT_SUFFIXES and not (options.syntax or options.is_raw):
             raise CommandError(
-                f"{self.name} is UTF-16 without a byte order mark; specify --encoding "
-                f"utf-16-{'le' if head[0] else 'be'}, or send the bytes unchanged with --raw"
+                f"{self.name} is a document in {suffix[1:].upper()} format; save it as CSV or "
+                "JSON, or send each line as a record with --input-format lines"
             )
-
-    def _check_start(self, lines: Sequence[bytes]) -> None:
-        """Reject a file whose name gave it the wrong syntax. A pipe only gets a warning."""
-        options = self._format
-        problem = file_kinds.why_not_csv(lines) if self.syntax == "csv" else None
-        if self.syntax == "lines" and options.key_separator is None:
-            problem = file_kinds.why_not_lines(lines, file_kinds.suffix_of(self._path))
-            if problem is None and file_kinds.looks_like_a_table(lines) and not options.has_keys:
-                say(f"Note: {self.name} looks like a table; --csv sends its rows as JSON objects.")
-        if problem and (options.parses_json or (self.is_regular and not self.is_standard)):
-            raise BadLineError(1, problem)
-        if problem:
-            say(f"Warning: each line becomes a record, but {self.name} {problem}.")
 
     def _splitter(self) -> RawLines | TextLines:
         options = self._format
@@ -325,7 +305,6 @@ class Input:
             return RawLines()
         return (TextPieces if self.syntax == "json" else TextLines)(
             options.encoding,
-            is_always_text=self.syntax != "lines" or options.is_json,
             splits_at_cr=self.syntax == "csv" or options.splits_at_cr,
         )
 

@@ -6,7 +6,6 @@ and indentation are removed. An array is read piece by piece, so it may be large
 
 from __future__ import annotations
 
-import codecs
 import json
 import re
 from collections.abc import Iterator, Sequence
@@ -26,37 +25,20 @@ _SPACE: Final = re.compile("[ \t\r\n\ufeff\x1a]*")
 
 _UNFINISHED_NUMBER: Final = re.compile(r"[-+.eE0-9]*\Z")
 _AS_LINES: Final = "or send the lines unchanged with --input-format lines"
-_NOT_UTF_8: Final = "is not valid UTF-8; specify its encoding, such as --encoding cp1252"
 
 _RETRY_CHARACTERS: Final = MIB
 """A larger unfinished value is parsed again only when it has doubled, to keep the time linear."""
-
-
-def spans_lines(lines: Sequence[bytes]) -> bool:
-    """Return whether these lines begin with a JSON object or array that continues after a line."""
-    text = b"\n".join(lines).decode(errors="replace").strip()
-    if text[:1] not in {"[", "{"}:
-        return False
-    try:
-        _, end = _DECODER.raw_decode(text)
-    except json.JSONDecodeError as error:
-        end = error.pos if error.pos == len(text) else 0
-    except RecursionError:
-        return False
-    return "\n" in text[:end]
 
 
 def checking_json(parse: Parse) -> Parse:
     """Return a parser that skips blank lines, and rejects those that are not one JSON value."""
 
     def parse_checked(line: bytes) -> InputRecord | None:
-        line = line.removeprefix(codecs.BOM_UTF8).removesuffix(b"\x1a")
+        line = line.removesuffix(b"\x1a")
         if not line.strip():
             return None
         try:
             _DECODER.decode(line.decode())
-        except UnicodeDecodeError:
-            raise ValueError(_NOT_UTF_8) from None
         except json.JSONDecodeError as error:
             raise ValueError(
                 f"{_invalid(error, error.pos + 1)}; correct or remove it, read values that span "
@@ -75,15 +57,12 @@ class JsonValues(LineRecords):
     def __init__(self, parse: Parse) -> None:
         super().__init__(parse)
         self._parse_value = parse
-        self._decoder = codecs.getincrementaldecoder("utf-8")()
         self._text = ""
         """What is not read yet; it begins in the line after ``lines_read``."""
         self._column = 0
         self._retry_characters = 0
         self._expects: Literal["start", "value", "first", "element", "comma", "nothing"] = "start"
         self._count = 0
-        self._array_line = 0
-        self.is_array_on_one_line = False
         self._list_name: str | None = None
         """A field of the first value that has several objects, as in a wrapped export."""
 
@@ -100,26 +79,18 @@ class JsonValues(LineRecords):
         return counted(self._count, "JSON value")
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
-        """See :class:`LineRecords`; the pieces need not be lines."""
-        self._append(b"".join(lines), is_end=False)
+        """See :class:`LineRecords`; the pieces need not be lines, but have whole characters."""
+        self._text += b"".join(lines).decode()
         return self._take(is_end=False) if len(self._text) >= self._retry_characters else []
 
     def end(self) -> list[InputRecord]:
         """See :class:`LineRecords`."""
-        self._append(b"", is_end=True)
         records = self._take(is_end=True)
         if self._expects in {"first", "element", "comma"}:
             raise BadLineError(
                 self.lines_read + 1, "ends before the closing ']'; check that the file is complete"
             )
         return records
-
-    def _append(self, data: bytes, *, is_end: bool) -> None:
-        try:
-            self._text += self._decoder.decode(data, final=is_end)
-        except UnicodeDecodeError as error:
-            before = self._text.count("\n") + error.object.count(b"\n", 0, error.start)
-            raise BadLineError(self.lines_read + before + 1, _NOT_UTF_8) from None
 
     def _take(self, *, is_end: bool) -> list[InputRecord]:
         records = []
@@ -168,10 +139,9 @@ class JsonValues(LineRecords):
         """Follow the brackets and commas of the array; return false where a value begins."""
         match self._expects, character:
             case "start", "[":
-                self._expects, self._array_line = "first", self.lines_read
+                self._expects = "first"
             case "first" | "comma", "]":
                 self._expects = "nothing"
-                self.is_array_on_one_line = self.lines_read == self._array_line
             case "comma", ",":
                 self._expects = "element"
             case "comma", _:

@@ -3,11 +3,9 @@ r"""Splits a file, pipe or terminal into lines.
 Lines come in chunks, as many as one read returned, so that a file passes at the speed of
 ``bytes.split``. The last line need not be terminated.
 
-:class:`RawLines` splits at ``\n`` and changes nothing. :class:`TextLines` also ends lines at
-``\r\n``, and converts text with a byte order mark to UTF-8 without the mark. A ``\r`` alone is
-data, as in a progress report. It ends lines only on request, or if the input has no ``\n`` at all,
-which is known at its end or after :data:`LINE_BYTES_MAX`. If the first line has control characters
-that text does not use, the input is binary and every ``\r`` is data.
+:class:`RawLines` splits at ``\n`` and changes nothing. :class:`TextLines` converts text to UTF-8
+without byte order marks, and also ends lines at ``\r\n``. A ``\r`` alone is data, as in a progress
+report, and ends lines only on request.
 
 A separate thread reads, because a read can block. The event loop could wait for a terminal or a
 pipe, but only by making it non-blocking, which would affect the calling shell. When the input is no
@@ -17,19 +15,18 @@ longer needed the thread is abandoned; it does not keep the process from exiting
 from __future__ import annotations
 
 import asyncio
-import codecs
 import contextlib
 import gzip
 import io
 import os
-import re
 import threading
 import zlib
 from collections.abc import AsyncIterator, Iterator
 from itertools import chain
 from typing import Final
 
-from ottla.config.text import Utf8Stream
+from ottla.cli.records.line_records import BadLineError
+from ottla.config.text import INVALID, text_decoder
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
 
 READ_BYTES: Final = 256 * 1024
@@ -43,14 +40,8 @@ LINE_BYTES_MAX: Final = BATCH_BYTES_MAX // 3 * 4 + MIB
 
 GZIP_START: Final = b"\x1f\x8b"
 
-_LINE_END_OR_CONTROL: Final = re.compile(rb"[\r\n\x00-\x08\x0e-\x1a]")
-"""Text can contain tabs, form feeds, escape sequences and field separators, but not these."""
-
-_UNMARKED_UTF16: Final[dict[tuple[bool, ...], str]] = {
-    (False, True, False, True): "utf-16-le",
-    (True, False, True, False): "utf-16-be",
-}
-"""By which of the first four bytes are zero."""
+_MARK: Final = "\ufeff".encode()
+"""Files that were concatenated each begin with their byte order mark."""
 
 
 class LineTooLongError(Exception):
@@ -89,86 +80,64 @@ class RawLines:
         self._rest.clear()
         return [rest] if rest else []
 
-    def stop(self) -> list[bytes]:
-        """Return the complete lines that were held back: none."""
-        return []
-
 
 class TextLines:
     """Splits chunks of text into lines of UTF-8.
 
-    Raises :exc:`LineTooLongError`, and :exc:`UnicodeError` for text that is not in its encoding.
+    Raises :exc:`LineTooLongError`, and :exc:`BadLineError` for input that is not such text.
     """
 
-    def __init__(
-        self,
-        encoding: str | None = None,
-        *,
-        is_always_text: bool = False,
-        splits_at_cr: bool = False,
-    ) -> None:
-        """``is_always_text``: the input cannot be binary, so zero bytes indicate UTF-16."""
-        self._decoder = None if encoding is None else codecs.getincrementaldecoder(encoding)()
-        self._may_be_utf16 = is_always_text and encoding is None
-        self._text = Utf8Stream()
+    def __init__(self, encoding: str | None = None, *, splits_at_cr: bool = False) -> None:
+        self._encoding = encoding or "utf-8"
+        self._decoder = text_decoder(self._encoding)
+        self._cr_ends_lines = splits_at_cr
         self._lines = RawLines()
-        self._is_binary: bool | None = False if is_always_text else None
-        """``None`` until the first line has ended or has shown a control character."""
+        self._line_ends = 0
+        self._bytes_read = 0
         self._has_returns = False
-        self._splits_at_cr: bool | None = splits_at_cr or None
-        """``None`` until the input has shown whether it has an LF."""
-        self._undecided = bytearray()
         self._ended_with_return = False
 
     @property
     def left_out(self) -> str:
-        """The bytes that were removed, in words; empty if none."""
-        mark = self._text.mark
-        found = [] if mark is None else [f"the byte order mark of {mark.name}"]
-        return " and ".join(found + [r"the \r of line ends"] * self._has_returns)
+        """The bytes that were removed from the ends of lines, in words; empty if none."""
+        return r"the \r of line ends" * self._has_returns
 
     def split(self, chunk: bytes) -> list[bytes]:
         """Return the lines that ``chunk`` completes."""
-        if self._may_be_utf16:
-            self._may_be_utf16 = False
-            if encoding := _UNMARKED_UTF16.get(tuple(byte == 0 for byte in chunk[:4])):
-                self._decoder = codecs.getincrementaldecoder(encoding)()
-        if self._decoder is not None:
-            chunk = self._decoder.decode(chunk).encode()
-        return self._split(self._text.feed(chunk))
+        self._bytes_read += len(chunk)
+        # The decoder waits for the three bytes of a mark, which would delay a short first line.
+        is_whole = self._bytes_read < len(_MARK) and chunk.endswith((b"\n", b"\r"))
+        return self._split(self._decode(chunk, is_whole=is_whole))
 
     def end(self) -> list[bytes]:
         """Return the remaining lines."""
-        rest = b"" if self._decoder is None else self._decoder.decode(b"", final=True).encode()
-        text = self._text.feed(rest) + self._text.end()
-        return self._split(text, is_last=True) + self._lines.end()
-
-    def stop(self) -> list[bytes]:
-        """Return the complete lines that were held back, when the input is abandoned."""
-        return self._split(b"", is_last=True)
-
-    def _split(self, text: bytes, *, is_last: bool = False) -> list[bytes]:
-        if self._is_binary is None and (first := _LINE_END_OR_CONTROL.search(text)):
-            self._is_binary = first[0] not in b"\r\n"
-        if self._splits_at_cr is None:
-            self._undecided += text
-            if b"\n" not in text and not is_last and len(self._undecided) <= LINE_BYTES_MAX:
-                return []
-            self._splits_at_cr = b"\n" not in text
-            text, self._undecided = bytes(self._undecided), bytearray()
-        if self._is_binary:
-            return self._lines.split(text)
-        return self._split_at_any_end(text) if self._splits_at_cr else self._split_at_lf(text)
-
-    def _split_at_lf(self, text: bytes) -> list[bytes]:
-        lines = self._lines.split(text)
-        # The CR of the first line may have come with an earlier chunk.
-        if b"\r\n" in text or (lines and lines[0].endswith(b"\r")):
-            self._has_returns = True
-            return [line.removesuffix(b"\r") for line in lines]
+        lines = self._split(self._decode(b"", is_whole=True)) + self._trimmed(self._lines.end())
+        if not self._line_ends and lines and b"\r" in lines[0]:
+            raise BadLineError(
+                1,
+                "is the only line, and contains CR; specify --split-at-cr if lines end with CR, "
+                "or send it unchanged with --raw",
+            )
         return lines
 
-    def _split_at_any_end(self, text: bytes) -> list[bytes]:
+    def _decode(self, chunk: bytes, *, is_whole: bool) -> bytes:
+        try:
+            text, invalid, _ = self._decoder.decode(chunk, is_whole).partition(INVALID)
+            content = text.encode()
+        except UnicodeError:  # such as "utf-16" without the mark that gives its byte order
+            content, invalid = b"", INVALID
+        if self._cr_ends_lines:
+            content = self._with_lf_for_cr(content)
+        self._line_ends += content.count(b"\n")
+        if invalid:
+            raise BadLineError(
+                self._line_ends + 1,
+                f"is not {self._encoding.upper()} text; specify its encoding, such as --encoding "
+                "cp1252 or utf-16-le, or send binary lines unchanged with --raw",
+            )
+        return content
+
+    def _with_lf_for_cr(self, text: bytes) -> bytes:
         if text:
             completes_line_end = self._ended_with_return and text.startswith(b"\n")
             self._ended_with_return = text.endswith(b"\r")
@@ -177,13 +146,28 @@ class TextLines:
         if b"\r" in text:
             self._has_returns = True
             text = text.replace(b"\r\n", b"\n").replace(b"\r", b"\n")
-        return self._lines.split(text)
+        return text
+
+    def _split(self, text: bytes) -> list[bytes]:
+        lines = self._lines.split(text)
+        if b"\r" in text or _MARK in text:
+            return self._trimmed(lines)
+        lines[:1] = self._trimmed(lines[:1])  # it may have begun in an earlier chunk
+        return lines
+
+    def _trimmed(self, lines: list[bytes]) -> list[bytes]:
+        self._has_returns = self._has_returns or any(line.endswith(b"\r") for line in lines)
+        return [line.removeprefix(_MARK).removesuffix(b"\r") for line in lines]
 
 
 class TextPieces(TextLines):
     """Converts chunks of text to UTF-8, for a format in which line ends separate nothing."""
 
-    def _split(self, text: bytes, *, is_last: bool = False) -> list[bytes]:  # noqa: ARG002
+    def end(self) -> list[bytes]:
+        """Return the last piece."""
+        return self._split(self._decode(b"", is_whole=True))
+
+    def _split(self, text: bytes) -> list[bytes]:
         return [text] if text else []
 
 
@@ -261,7 +245,7 @@ class LineReader:
                 raise chunk
             self._room.release()
             yield splitter.split(chunk)
-        if last := splitter.stop() if chunk is None else splitter.end():
+        if chunk is not None and (last := splitter.end()):
             yield last
 
     def _read_all(self) -> None:

@@ -56,7 +56,7 @@ echo alice | ottla produce users --delete-keys
 Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
 and string values, unless --typed or --schema gives them types. The delimiter and the
 header are detected from the first 100 lines, and titles above the header and blank rows are
-skipped. CSV can be UTF-8, UTF-16 or Windows-1252.
+skipped.
 
 In a file named *.json, each element of an array, or else each value, is a record. In *.jsonl and
 *.ndjson, each line must be JSON or blank. --input-format lines sends any lines without checks.
@@ -66,8 +66,9 @@ Folders named like country=DE add a column. This needs the extra 'tables'.
 
 Files in gzip format, such as orders.csv.gz, are decompressed.
 
-Lines end with LF or CRLF; in CSV, and in input without any LF, also with CR. Text with a byte order
-mark is sent as UTF-8 without the mark. For binary data, use --raw.
+Input must be text in UTF-8, or begin with the byte order mark of UTF-16, unless --encoding names
+another encoding. It is sent as UTF-8 without the mark. Lines end with LF or CRLF; in CSV, and with
+--split-at-cr, also with CR. For binary data, use --raw.
 
 Files are checked completely before anything is sent. A missing topic is created if the broker
 allows it (auto.create.topics.enable). At the end of the input or on Ctrl-C, the command waits until
@@ -358,7 +359,8 @@ def _parse_time_zone(
     "--encoding",
     metavar="NAME",
     callback=_parse_encoding,
-    help="Convert the input from this encoding to UTF-8, e.g. cp1251.",
+    help="The encoding of input without a byte order mark, e.g. cp1252 for CSV that Excel saves in "
+    "Western Europe and America.  [default: utf-8]",
 )
 @click.option(
     "--json",
@@ -377,8 +379,7 @@ def _parse_time_zone(
     "--split-at-cr",
     "splits_at_cr",
     is_flag=True,
-    help="End a line at every CR. Use it for mixed line ends, or for a pipe that stays open and "
-    "ends its lines with CR.",
+    help="End a line at every CR, which is otherwise data unless LF follows it.",
 )
 @schema_options
 @connection_options

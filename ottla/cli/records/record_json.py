@@ -25,7 +25,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import codecs
 import json
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -111,7 +110,6 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
     """
     if not line.strip():
         return None
-    line = line.removeprefix(codecs.BOM_UTF8)  # concatenated files each have a mark
     document = _document(line)
     if "records" in document and document.keys() <= {"records", "position", "ack_id", "has_more"}:
         raise ValueError("is a whole response; pass its records through jq -c '.records[]'")
@@ -174,16 +172,7 @@ def _take_timestamp(document: Mapping[str, object]) -> int | None:
 
 def _document(line: bytes) -> dict[str, object]:
     try:
-        text = line.decode()
-    except UnicodeDecodeError as error:
-        raise ValueError(
-            f"is not valid UTF-8 at byte {error.start + 1}; specify its encoding, such as "
-            "--encoding cp1252"
-        ) from None
-    if "\0" in text:
-        raise ValueError("contains zero bytes; if it is UTF-16, specify --encoding utf-16-le")
-    try:
-        document = json.loads(text)
+        document = json.loads(line.decode())
     except (ValueError, RecursionError):
         document = None
     if not isinstance(document, dict):

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 import click
 
 from ottla.cli.failure import CommandError
-from ottla.config.text import decode_text
+from ottla.config.text import NotTextError, decode_text
 from ottla.schemas.model import SCHEMA_BYTES_MAX, SchemaType
 
 STANDARD_INPUT: Final = "-"
@@ -53,12 +53,8 @@ class SchemaFile(NamedTuple):
         """Return its type, and its text without a byte order mark and with Unix line ends."""
         try:
             text = decode_text(self._content())
-        except UnicodeDecodeError as error:
-            raise InvalidSchemaFileError(
-                f"{self.name} is not valid text at byte {error.start}; save it as UTF-8"
-            ) from None
-        if "\0" in text:
-            raise InvalidSchemaFileError(f"{self.name} contains zero bytes; save it as UTF-8 text")
+        except NotTextError as error:
+            raise InvalidSchemaFileError(f"{self.name} {error}") from None
         if not text.strip():
             raise InvalidSchemaFileError(f"{self.name} is empty; specify a file with a schema")
         return self._type_of(text, default_type), text.replace("\r\n", "\n").replace("\r", "\n")

@@ -21,6 +21,7 @@ from cryptography.hazmat.primitives.serialization import (
 from msgspec import Struct
 
 from ottla.config.addresses import Address, parse_addresses
+from ottla.config.text import NotTextError, decode_text
 from ottla.mirror.kafka.keystores import Store, read_store
 from ottla.model.errors import InvalidConfigError
 from ottla.model.users import ScramMechanism
@@ -98,12 +99,10 @@ def _unescaped(text: str) -> str:
 
 def read_access(path: Path) -> Access:
     """Read a file, and the stores that it names. Raises :exc:`InvalidConfigError`."""
-    content = _content_of(path)
     try:
-        text = content.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        text = content.decode("latin-1")  # Java's
-    raw = parse_properties(text)
+        raw = parse_properties(decode_text(_content_of(path)))
+    except NotTextError as error:
+        raise InvalidConfigError(f"{path} {error}") from None
     # Only librdkafka has sasl.password, and it has no escapes.
     values = {key: its if key == "sasl.password" else _unescaped(its) for key, its in raw.items()}
     protocol = values.get("security.protocol", "PLAINTEXT").upper()
