@@ -269,7 +269,7 @@ def test_image_counts_only_the_topics_that_may_be_described():
     assert len(AuthorizedClusterService(cluster, cluster.authorizer).image.topics) == 1
 
 
-def test_images_of_the_last_thousand_callers_are_kept():
+def test_images_of_only_the_latest_callers_are_kept():
     cluster = Cluster()
     service = AuthorizedClusterService(cluster, cluster.authorizer)
 
@@ -277,9 +277,13 @@ def test_images_of_the_last_thousand_callers_are_kept():
         CALLER.set(Caller(f"User:{number}", ""))
         return service.image
 
-    images = [image_of(number) for number in range(1_001)]
+    images = [image_of(number) for number in range(10_001)]
 
-    assert [image_of(number) is images[number] for number in (1_000, 1, 0)] == [True, True, False]
+    assert [image_of(number) is images[number] for number in (10_000, 9_500, 0)] == [
+        True,
+        True,
+        False,
+    ]
 
 
 # --- Rules ---

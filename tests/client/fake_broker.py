@@ -287,6 +287,7 @@ class FakeCluster:
                 host="127.0.0.1",
                 port=broker.advertised_port or broker.port,
                 schema_registry_url=self.schema_registry_url,
+                version=broker.version,
             )
             for broker in self.brokers
         ]

@@ -132,8 +132,8 @@ def test_group_that_had_only_offsets_becomes_a_consumer_group() -> None:
     assert shell.committed("g") == {T0: 7}
 
 
-def test_consumer_group_with_members_refuses_members_of_the_other_kind() -> None:
-    shell, _ = consumer_group()
+def test_consumer_group_rejects_classic_members_if_migration_is_disabled() -> None:
+    shell, _ = consumer_group(GroupSettings(migration_policy="disabled"))
 
     with pytest.raises(InconsistentGroupProtocolError):
         shell.answer(Member(shell).ask_to_join())

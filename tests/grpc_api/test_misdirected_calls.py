@@ -3,8 +3,7 @@
 import grpc
 import pytest
 
-from ottla.client import SchemaRegistry
-from ottla.client.schemas.errors import SchemaRegistryUnavailableError
+from ottla.client import SchemaRegistry, WrongClusterError
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.v1 import cluster_pb2, topics_pb2
@@ -59,9 +58,10 @@ async def test_schema_registry_rejects_a_request_for_another_cluster():
             str(running.broker.grpc_address), connect_timeout_ms=150
         )
         await registry.subjects()
+        (endpoint,) = await registry._transport.endpoints()
         registry._transport._cluster_id = "elsewhere"
 
-        with pytest.raises(SchemaRegistryUnavailableError, match="belongs to another cluster"):
-            await registry.subjects()
+        with pytest.raises(WrongClusterError, match="elsewhere"):
+            await registry._transport._attempt(endpoint, "GET", "/subjects", b"", 5)
     finally:
         await running.end()

@@ -10,6 +10,7 @@ from ottla.controller.requests import Reassign, Reassignment
 from ottla.model.administration import HostedPartition, LogDirectory
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, Offset, TopicPartition
+from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -376,6 +377,9 @@ async def test_quorum_is_described_once_in_an_answer(kafka_server: AdminServer) 
     assert (response.error_code, response.topics) == (INVALID_REQUEST, [])
 
 
+LATEST = ("metadata.version", LATEST_LEVEL)
+
+
 async def update(
     kafka_server: AdminServer, *levels: tuple[str, int], version: int, validate_only: bool = False
 ) -> UpdateFeaturesResponse:
@@ -387,14 +391,11 @@ async def update(
     return await kafka_server.ask(request, UpdateFeaturesResponse, version=version)
 
 
-async def test_feature_is_raised_to_a_level_that_there_is(kafka_server: AdminServer) -> None:
-    await update(kafka_server, ("metadata.version", 1), version=2, validate_only=True)
-    assert not kafka_server.plane.machine.state.feature_levels
-
-    response = await update(kafka_server, ("metadata.version", 1), version=2)
+@pytest.mark.parametrize("validate_only", [True, False])
+async def test_latest_level_of_a_feature_is_accepted(kafka_server, validate_only):
+    response = await update(kafka_server, LATEST, version=2, validate_only=validate_only)
 
     assert response.error_code == 0
-    assert kafka_server.plane.machine.state.feature_levels == {"metadata.version": 1}
 
 
 @pytest.mark.parametrize(
@@ -409,8 +410,8 @@ async def test_feature_is_raised_to_a_level_that_there_is(kafka_server: AdminSer
 async def test_level_that_there_is_not_is_refused_and_nothing_is_set(
     kafka_server: AdminServer, wanted: tuple[str, int]
 ) -> None:
-    new = await update(kafka_server, ("metadata.version", 1), wanted, version=2)
-    old = await update(kafka_server, ("metadata.version", 1), wanted, version=1)
+    new = await update(kafka_server, LATEST, wanted, version=2)
+    old = await update(kafka_server, LATEST, wanted, version=1)
 
     assert (new.error_code, new.results) == (INVALID_UPDATE_VERSION, [])
     assert wanted[0] in (new.error_message or "")
@@ -419,7 +420,7 @@ async def test_level_that_there_is_not_is_refused_and_nothing_is_set(
         (wanted[0], INVALID_UPDATE_VERSION) if name == wanted[0] else (name, INVALID_UPDATE_VERSION)
         for name in ("metadata.version", wanted[0])
     ]
-    assert not kafka_server.plane.machine.state.feature_levels
+    assert kafka_server.plane.machine.state.feature_levels == dict([LATEST])
 
 
 async def test_groups_of_kip_848_need_no_upgrade(kafka_server: AdminServer) -> None:

@@ -135,7 +135,7 @@ class ControlPlane:
     """Broker 1 is the controller; the brokers up to the number given are registered and serve."""
 
     def __init__(self, defaults: TopicDefaults) -> None:
-        self.machine = MetadataStateMachine(cluster_id=CLUSTER_ID)
+        self.machine = MetadataStateMachine()
         self.metadata = MetadataCache(self.machine.image)
         self.quorum = Quorum(self.machine, self._applied)
         self.publishes = True

@@ -340,7 +340,7 @@ async def test_copy_that_cannot_be_written_leaves_no_file():
 async def test_unreadable_copy_is_replaced_and_removed():
     site = await singles(1)
     await site.read(0)
-    site.disk.fail("read", errno.EIO, times=3)  # from the cache, from the disk, and by sector
+    site.disk.fail("read", errno.EIO, times=4)  # cached, waiting, direct, and by block
     with pytest.raises(ArchiveReadError, match="their copy in"):
         await site.read_now(0)
 

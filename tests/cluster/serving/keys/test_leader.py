@@ -133,7 +133,7 @@ async def test_an_echo_from_before_a_read_does_not_confirm_it(pair, node):
 async def test_concurrent_reads_of_all_partitions_share_one_probe(pair):
     await pair.open(partitions=3)
     partitions = [pair.one.partition("orders", number) for number in range(3)]
-    await until(lambda: all(each.watchers for each in partitions))
+    await until(lambda: all(each.followers for each in partitions))
     pair.pipe.requests.clear()
     await asyncio.gather(*map(pair.one.streams.confirmations.confirm, partitions * 5))
     assert sum(bool(each.echoed_probe) for each in pair.pipe.requests) == 1
