@@ -36,8 +36,8 @@ async def value_check(
             known_bytes = searched = len(received)
         if known_bytes - start > bytes_max:
             raise MessageTooLargeError(
-                f"a value has more than {bytes_max} bytes, the limit of topic {topic}; send less, "
-                "or raise the topic's max.message.bytes"
+                f"a value for {topic} is larger than the topic's max.message.bytes of {bytes_max}; "
+                "send smaller values, or raise that setting"
             )
 
     return check
