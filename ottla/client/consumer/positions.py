@@ -108,8 +108,10 @@ class PositionFinder:
         return reader.topic_partition in self._pending
 
     def must_verify(self, reader: PartitionReader) -> bool:
-        """Whether ``reader`` may not be fetched before its leader has confirmed the position."""
-        return reader.given_epoch is not None and self._epoch_question(reader) is not None
+        """Whether ``reader`` may not be fetched before its position has been looked up."""
+        return self._is_recreated(reader) or (
+            reader.given_epoch is not None and self._epoch_question(reader) is not None
+        )
 
     def _epoch_question(self, reader: PartitionReader) -> EndOfEpoch | None:
         epoch = reader.last_epoch if reader.given_epoch is None else reader.given_epoch

@@ -83,6 +83,23 @@ async def test_topic_that_is_created_again_is_an_error_without_a_reset_policy(ad
             await consumer.getone()
 
 
+async def test_topic_that_is_created_again_during_a_pause_is_read_from_its_start(address):
+    async with asyncio.timeout(30), Consumer(bootstrap_servers=address) as consumer:
+        await write(address, b"old")
+        consumer.assign([web := TopicPartition("web", 0)])
+        consumer.seek(web, 0)
+        await consumer.getone()
+        consumer.pause(web)
+        async with Admin(address) as admin:
+            await admin.delete_topics(["web"])
+        await write(address, b"first", b"second")
+        await consumer.partitions_for_topic("other")  # refreshes the metadata of all its topics
+
+        consumer.resume(web)
+
+        assert (await consumer.getone()).value == b"first"
+
+
 @pytest.mark.slow
 async def test_nothing_is_created_if_the_setting_forbids_it(address):
     with pytest.raises(UnknownTopicOrPartitionError):
