@@ -13,6 +13,7 @@ from ottla.cluster.api.services import (
     PartitionToFetch,
     WritingTransaction,
 )
+from ottla.config.values import TEXT_CHARACTERS_MAX
 from ottla.grpc_api import structured
 from ottla.grpc_api.structured import ANSWER_BYTES_MAX
 from ottla.grpc_common.errors import to_message
@@ -105,6 +106,8 @@ def to_fetch(
     request: log_pb2.FetchRequest | log_pb2.FetchStreamRequest,
 ) -> list[PartitionToFetch]:
     """Take the partitions of a fetch request."""
+    # A stream keeps the rack with each partition. No broker has a longer one, so it matches none.
+    rack = request.rack[: TEXT_CHARACTERS_MAX + 1]
     return [
         PartitionToFetch(
             TopicPartition(requested.topic, requested.partition),
@@ -114,7 +117,7 @@ def to_fetch(
             if requested.HasField("current_leader_epoch")
             else None,
             requested.from_follower,
-            request.rack,
+            rack,
             read_committed=request.read_committed,
             without_aborted=True,
         )

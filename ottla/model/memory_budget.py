@@ -179,8 +179,8 @@ class MemoryBudget(Struct, frozen=True):
 
     @property
     def stream_partitions(self) -> int:
-        """The partitions of all fetch streams and share sessions, at about 300 bytes each."""
-        return self.limit_bytes // 8 // 300
+        """The partitions of all fetch streams and share sessions, at up to 1 KiB each."""
+        return self.limit_bytes // 8 // KIB
 
     @property
     def rejected_batches(self) -> int:

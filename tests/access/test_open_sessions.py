@@ -150,6 +150,9 @@ class Delivery:
             self.cluster.grant("all group workers", *BOTH, f"no {self.revoked}")
         return self.acquired
 
+    def count_inactive(self, count):
+        self.calls.append(("inactive", count))
+
     def limit_records_held(self, records_max):
         self.calls.append(("limit", records_max))
 

@@ -96,7 +96,15 @@ class ShareSession(Protocol):
     ) -> None:
         """Start to read ``added``, then stop reading ``removed``, whose locks are kept.
 
-        Raises :exc:`InvalidRequestError` if the session would have too many partitions.
+        Raises:
+            InvalidRequestError: the session would have too many partitions.
+            ShareSessionLimitReachedError: the broker has no memory even for a partition's error.
+        """
+
+    def count_inactive(self, count: int) -> None:
+        """Count this many unreadable partitions, which the caller keeps, as part of the session.
+
+        Raises :exc:`ShareSessionLimitReachedError` if the broker has no memory for the increase.
         """
 
     def drop(self, topic_partition: TopicPartition, error: OttlaError) -> None:

@@ -88,7 +88,7 @@ class ShareFetchHandler:
             _check(request)
             begun = Acknowledging(session, request, self._cluster.image, context.api_version)
             if not is_closing:
-                _update(session, request)
+                self._update(session, request, {} if request.is_renew_ack else fetched)
                 if not request.is_renew_ack:
                     mute_ms = await self._fetch(context, request, session, fetched)
         except OttlaError as error:
@@ -125,7 +125,6 @@ class ShareFetchHandler:
         fetched: _Fetched,
     ) -> int:
         """Add records and errors to ``fetched``; return for how long the client is throttled."""
-        self._activate(session, fetched)
         max_bytes, rate = min(max(request.max_bytes, 1), self._response_bytes_max), None
         if self._quotas.has_quotas:
             topics = {each.topic: None for each in session.reading}
@@ -152,6 +151,8 @@ class ShareFetchHandler:
             fetched[key] = result.error or result
             if result.error is not None:
                 session.inactive[session.reading.pop(result.topic_partition)] = None
+        # This cannot fail, because the service has counted their errors until now.
+        session.session.count_inactive(len(session.inactive))
         if rate is not None:
             rate.spend((each.topic_partition.topic, len(each.records)) for each in results)
         if results and all(isinstance(each.error, StorageError) for each in results):
@@ -160,10 +161,19 @@ class ShareFetchHandler:
             context.leave_out(pause_s)
         return 0
 
+    def _update(
+        self, session: KafkaShareSession, request: ShareFetchRequest, fetched: _Fetched
+    ) -> None:
+        """Apply the request's partitions; close the session if it cannot keep them."""
+        try:
+            _add_and_forget(session, request)
+            self._activate(session, fetched)
+        except OttlaError:
+            self._sessions.close(session)
+            raise
+
     def _activate(self, session: KafkaShareSession, fetched: _Fetched) -> None:
         """Pass the session's new and failed partitions to the service."""
-        if not session.inactive:
-            return
         image, added = self._cluster.image, []
         for key in list(session.inactive):
             name = name_of(key, image)
@@ -177,6 +187,7 @@ class ShareFetchHandler:
                     session.inactive[previous] = None
                 session.reading[name] = key
                 added.append(PartitionToShare(name, key.topic_id))
+        session.session.count_inactive(len(session.inactive))
         if added:
             session.session.update(added)
 
@@ -227,7 +238,7 @@ def _check(request: ShareFetchRequest) -> None:
         )
 
 
-def _update(session: KafkaShareSession, request: ShareFetchRequest) -> None:
+def _add_and_forget(session: KafkaShareSession, request: ShareFetchRequest) -> None:
     session.add(
         SharePartitionId(TopicId(topic.topic_id), each.partition_index)
         for topic in request.topics

@@ -41,13 +41,13 @@ class KafkaShareSession:
         self.reading: Final[dict[TopicPartition, SharePartitionId]] = {}
         self.inactive: Final[dict[SharePartitionId, None]] = {}
         """Partitions that the service does not read: new ones, and those that failed. They stay in
-        the session until the client forgets them, and every fetch retries them."""
+        the session until the client forgets them, and every fetch retries them. The handler reports
+        their number to the service, which bounds the partitions of all sessions."""
 
     def add(self, partitions: Iterable[SharePartitionId]) -> None:
         """Add partitions; raises :exc:`InvalidRequestError` if there are too many."""
         self.inactive.update(dict.fromkeys(partitions))
         if len(self.inactive) > PARTITIONS_PER_REQUEST_MAX:
-            self.inactive.clear()
             raise InvalidRequestError(
                 f"a share session can have at most {PARTITIONS_PER_REQUEST_MAX} partitions; "
                 "subscribe to fewer topics"

@@ -9,6 +9,7 @@ from uuid import UUID
 import grpc
 import pytest
 
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.record.batch import split_batches, with_header
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
@@ -249,6 +250,34 @@ async def test_an_unknown_topic_id_fails_in_every_fetch_of_its_session(broker):
     member = await (await Queue(broker).create()).member()
     assert only(await member.fetch(topic_id=UUID(int=77))).error_code == UNKNOWN_TOPIC_ID
     assert only(await member.fetch()).error_code == UNKNOWN_TOPIC_ID
+
+
+async def fetch_many(member, topic_id, numbers):
+    partitions = [share_fetch.FetchPartition(partition_index=number) for number in numbers]
+    topics = [share_fetch.FetchTopic(topic_id=topic_id, partitions=partitions)]
+    return await member._ask(share_fetch.ShareFetchRequest, 2, topics=topics, max_records=1)
+
+
+@pytest.mark.parametrize("exists", [True, False])
+async def test_unreadable_partitions_count_until_their_session_ends(broker, exists):
+    queue, reads = await Queue(broker).create(), broker.running.broker._parts.waiters.reads
+    member, before = await queue.member(), reads.stream_partitions
+
+    await fetch_many(member, queue.topic_id if exists else UUID(int=77), range(100, 150))
+    assert reads.stream_partitions == before + 50
+    await member.acknowledge(share_session_epoch=-1)
+
+    assert reads.stream_partitions == before
+
+
+async def test_a_session_that_gets_too_many_partitions_ends(broker):
+    member = await (queue := await Queue(broker).create()).member()
+    await member.fetch(max_wait_ms=0)
+
+    response = await fetch_many(member, queue.topic_id, range(1, PARTITIONS_PER_REQUEST_MAX + 1))
+
+    assert response.error_code == INVALID_REQUEST
+    assert (await member.fetch(max_wait_ms=0)).error_code == SESSION_NOT_FOUND
 
 
 async def test_a_stream_gets_a_record_for_each_free_slot_and_its_results_in_order(broker):

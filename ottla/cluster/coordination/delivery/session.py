@@ -2,6 +2,8 @@
 
 A partition that the session reads is either *due*, which means that the next fetch looks at it, or
 has the session in its queue. So a fetch costs nothing for partitions without records.
+
+Every partition counts towards the broker's limit, also one that only has an error to report.
 """
 
 from __future__ import annotations
@@ -43,6 +45,10 @@ from ottla.runtime.scheduler import Work, turn
 
 _RENEW: Final = AcknowledgeType.RENEW
 
+UNREADABLE_RESERVE: Final = 1_000
+"""Unreadable partitions may exceed the broker's limit by this many. So a partition that does not
+fit gets an error of its own, and its session keeps the records of the others."""
+
 
 class BrokerShareSession(Member):
     """The session of one member of a share group on this broker."""
@@ -68,6 +74,7 @@ class BrokerShareSession(Member):
         self._due: dict[SharePartition, None] = {}
         self._turns: list[SharePartition] = []
         self._errors: dict[TopicPartition, OttlaError] = {}
+        self._inactive_count = 0
         self._wakeup: Watchlist[Any] = Watchlist(group.context.reads)
         self._records_held_max = sys.maxsize
         self._is_acquiring = False
@@ -92,6 +99,7 @@ class BrokerShareSession(Member):
         for requested in added:
             self._check_fits(requested.topic_partition)
             is_new = requested.topic_partition not in self._attached
+            self._forget_error(requested.topic_partition)
             if (rejection := self._reads.stream_rejection(int(is_new))) is not None:
                 self.drop(requested.topic_partition, ShareSessionLimitReachedError(str(rejection)))
                 continue
@@ -101,7 +109,6 @@ class BrokerShareSession(Member):
                 self.drop(requested.topic_partition, error)
                 continue
             if self not in partition.members:
-                self._errors.pop(requested.topic_partition, None)
                 self._attached[requested.topic_partition] = partition
                 self._reads.stream_partitions += 1
                 partition.attach(self)
@@ -109,17 +116,41 @@ class BrokerShareSession(Member):
                 self._reading[partition] = self._due[partition] = None
                 self._wakeup.wake()
         for topic_partition in removed:
-            self._errors.pop(topic_partition, None)
+            self._forget_error(topic_partition)
             if (attached := self._attached.get(topic_partition)) is not None:
                 self._stop_reading(attached)
 
     def drop(self, topic_partition: TopicPartition, error: OttlaError) -> None:
+        if self._is_closed:
+            return
+        self._forget_error(topic_partition)
         if (partition := self._attached.get(topic_partition)) is not None:
             self._detach(partition, counts_as_attempt=False)
         else:
             self._check_fits(topic_partition)
-        self._errors[topic_partition] = error
+            self._check_reserve(1)
+        self._errors[topic_partition] = error.with_traceback(None)  # Its frames keep the request.
+        self._reads.stream_partitions += 1
         self._wakeup.wake()
+
+    def count_inactive(self, count: int) -> None:
+        if not self._is_closed:
+            self._check_reserve(count - self._inactive_count)
+            self._reads.stream_partitions += count - self._inactive_count
+            self._inactive_count = count
+
+    def _check_reserve(self, count: int) -> None:
+        if rejection := self._reads.stream_rejection(count, reserve=UNREADABLE_RESERVE):
+            raise ShareSessionLimitReachedError(str(rejection))
+
+    def _forget_error(self, topic_partition: TopicPartition) -> None:
+        if self._errors.pop(topic_partition, None) is not None:
+            self._reads.stream_partitions -= 1
+
+    def _take_errors(self) -> dict[TopicPartition, OttlaError]:
+        errors, self._errors = self._errors, {}
+        self._reads.stream_partitions -= len(errors)
+        return errors
 
     def _check_fits(self, topic_partition: TopicPartition) -> None:
         check_topic_name_length(topic_partition.topic)
@@ -152,6 +183,7 @@ class BrokerShareSession(Member):
     def close(self, *, counts_as_attempt: bool = True, is_expected_back: bool = False) -> None:
         if self._is_closed:
             return
+        self.count_inactive(0)
         self._is_closed, self._is_expected_back = True, is_expected_back
         self._reading.clear()
         while self._attached:
@@ -160,7 +192,7 @@ class BrokerShareSession(Member):
             if is_expected_back and machine is not None and machine.is_held_by(self):
                 partition.wait_for([self.name])
             self._detach(partition, counts_as_attempt=counts_as_attempt and self._is_serving)
-        self._errors.clear()
+        self._take_errors()
         self._wakeup.wake()
         self._closed()
 
@@ -251,7 +283,7 @@ class BrokerShareSession(Member):
         self._pass_turns()
         results = acquisition.results()
         if self._errors:
-            errors, self._errors = self._errors, {}
+            errors = self._take_errors()
             results += [PartitionAcquired(key, error=error) for key, error in errors.items()]
         return results
 
@@ -327,7 +359,7 @@ class BrokerShareSession(Member):
         if self._is_expected_back:
             raise BrokerNotAvailableError("the broker has ended the share session; open another")
         if partition is None and topic_partition in self._errors:
-            raise self._errors[topic_partition]
+            raise self._errors[topic_partition].with_traceback(None)
         if (
             partition is not None
             and not partition.members[self]

@@ -85,9 +85,11 @@ class Readers:
     def __len__(self) -> int:
         return self._waiters
 
-    def stream_rejection(self, count: int) -> ThrottlingQuotaExceededError | None:
-        """Return the error if streams and sessions cannot have ``count`` more partitions."""
-        if not count or self.stream_partitions + count <= self.stream_partitions_max:
+    def stream_rejection(
+        self, count: int, *, reserve: int = 0
+    ) -> ThrottlingQuotaExceededError | None:
+        """Return the error if ``count`` more partitions exceed the limit plus ``reserve``."""
+        if count <= 0 or self.stream_partitions + count <= self.stream_partitions_max + reserve:
             return None
         return ThrottlingQuotaExceededError(
             f"the consumers and workers of this broker read {self.stream_partitions} partitions in "

@@ -61,6 +61,7 @@ class AuthorizedShareSession:
         self._authorizer = authorizer
         self._group = group
         self.drop = inner.drop
+        self.count_inactive = inner.count_inactive
         self.limit_records_held = inner.limit_records_held
         self.extend_locks = inner.extend_locks
         self.close = inner.close

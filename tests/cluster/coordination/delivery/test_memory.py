@@ -1,7 +1,12 @@
 """Share sessions and unfinished records are bounded for the whole broker."""
 
+import pytest
+
+from ottla.cluster.api.share import AcquireLimits, PartitionToShare
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
+from ottla.cluster.coordination.delivery.session import UNREADABLE_RESERVE
 from ottla.model.errors import ShareSessionLimitReachedError
+from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType
@@ -16,8 +21,39 @@ async def test_partition_beyond_the_bound_of_all_sessions_fails_until_one_closes
 
     assert isinstance(second.session._errors[JOBS], ShareSessionLimitReachedError)
     first.session.close()
+    second.session.close()
 
     assert await sharing.member(name="third").take() == [(0, 1, 1)]
+
+
+def missing(count):
+    return [PartitionToShare(TopicPartition("missing", number)) for number in range(count)]
+
+
+async def test_unreadable_partitions_of_all_sessions_are_bounded_until_one_closes(sharing):
+    sharing.waiters.reads.stream_partitions_max = 2
+    first, second = sharing.member().session, sharing.member(name="second").session
+    first.update(missing(UNREADABLE_RESERVE - 1))
+    first.count_inactive(1)
+
+    with pytest.raises(ShareSessionLimitReachedError, match="stop unused consumers"):
+        second.update(missing(1))
+    with pytest.raises(ShareSessionLimitReachedError, match="stop unused consumers"):
+        second.count_inactive(1)
+    first.close()
+
+    assert sharing.waiters.reads.stream_partitions == 1
+
+
+async def test_unreadable_partition_counts_once_until_it_is_reported_or_removed(sharing):
+    session, reads = sharing.member().session, sharing.waiters.reads
+    session.update(missing(3))
+    session.update(missing(3), [TopicPartition("missing", 0)])
+    assert reads.stream_partitions == 3
+
+    await session.acquire(AcquireLimits(max_wait_ms=0, max_records=1, max_bytes=1))
+
+    assert reads.stream_partitions == 1
 
 
 async def test_new_records_wait_while_unfinished_ones_exceed_their_budget(sharing):
