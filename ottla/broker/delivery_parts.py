@@ -53,6 +53,10 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     parts.maintenance.retention_guard = QueueRetention(
         service, parts.coordinators.shares.ask_unread
     )
+    confirmed = control.settings.number
+    parts.maintenance.reclaimer.confirmed_reserve_bytes = lambda: (
+        confirmed("log.disk.reserve.bytes") * confirmed("brokers.per.machine")
+    )
     parts.maintenance.reclaimer.measure_peer = lambda broker, partitions: measure_disk(
         control.channels, address_of(config, broker), partitions, caller=control.broker_id
     )

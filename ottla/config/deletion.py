@@ -24,3 +24,7 @@ class Deletes(Struct, frozen=True, kw_only=True):
     until_confirmed: bool = True
     """Whether ``least_with`` applies until peers are heard. If not, the broker's own value does,
     because the other would have lasting effects."""
+    describes_machine: bool = False
+    """Whether brokers may rightly differ. Each then uses its own value for everything but deleting.
+    A smaller number keeps more, and a broker that does not report it counts as having the default.
+    """

@@ -58,7 +58,8 @@ def confirmed_settings(
     """Return the values that replace ``own``, where that deletes what most ``votes`` keep."""
     confirmed = {}
     for key, value in with_defaults(own).items():
-        voted = [_value(key, each) for each in votes if _is_reported(key, each)]
+        counts_all = DELETING[key].describes_machine
+        voted = [_value(key, each) for each in votes if counts_all or _is_reported(key, each)]
         kept = _policy(value, voted) if key == CLEANUP_POLICY else _limit(key, value, voted)
         if kept != value:
             confirmed[key] = kept
@@ -106,4 +107,6 @@ def _kept(deletes: Deletes, value: str) -> float:
     """Order the values of one setting by how much they keep."""
     if value == deletes.least_with or value.startswith("-"):
         return inf
+    if deletes.describes_machine:
+        return -int(value)
     return int(value) if value.isdigit() else 0

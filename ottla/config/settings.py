@@ -82,6 +82,7 @@ _OWN_ROWS: Final = (
         section=Section.NODE,
         kind=Number(minimum=1, maximum=1000),
         default="1",
+        deletes=Deletes(least_with="1", since=8, describes_machine=True),
         documentation="Number of brokers that share this broker's memory and disk. Each broker "
         "then uses only its share of the memory and of the free disk space, and a disk reserve is "
         "kept free for each.",
@@ -509,6 +510,7 @@ _OWN_ROWS: Final = (
         section=Section.STORAGE,
         kind=Number(minimum=0, maximum=INT64_MAX, unit="bytes"),
         default="268435456",
+        deletes=Deletes(least_with="0", since=8, describes_machine=True),
         documentation="Disk space that producers cannot use, capped at a tenth of the disk. "
         "Groups, transactions, retention and the metadata log can use it, so the broker recovers "
         "from a full disk without a restart.",

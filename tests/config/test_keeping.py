@@ -42,6 +42,8 @@ def confirmed(key, own, *peers):
         ("group.share.record.lock.duration.ms", "1000", [None, None], "30000"),
         ("group.share.retry.backoff.ms", None, ["500", "500"], "500"),
         ("group.resume.at.log.start", "false", [None, None], "true"),
+        ("log.disk.reserve.bytes", "999999999", [None, "5"], "268435456"),
+        ("brokers.per.machine", "1000", ["2", "2"], "2"),
         ("log.cleanup.policy", "compact", [None, None], ""),
         ("log.cleanup.policy", None, ["compact", "compact"], ""),
         ("log.cleanup.policy", "compact,delete", ["compact"], "compact"),
@@ -61,6 +63,8 @@ def test_a_value_that_deletes_more_than_the_majority_is_replaced(key, own, peers
         ("unclean.leader.election.enable", "true", ["true", None]),
         ("unclean.leader.election.enable", None, ["true", "true"]),
         ("log.cleanup.policy", "compact", ["compact", None]),
+        ("log.disk.reserve.bytes", "999999999", ["999999999", None]),
+        ("log.disk.reserve.bytes", "5", [None, None]),
     ],
 )
 def test_a_value_that_the_majority_shares_or_that_keeps_more_stays(key, own, peers):
@@ -102,6 +106,15 @@ def test_size_default_limits_but_deletes_nothing_while_most_brokers_are_of_0_7(u
 
     assert (resolved({}).topic_bytes_max, resolved({}).frees_for_limit) == (1000, frees)
     assert resolved({"max.topic.bytes": "1000"}).frees_for_limit
+
+
+@pytest.mark.parametrize("peer", [keeping_settings({}), {"release": "7"}])
+def test_larger_reserve_than_the_peers_deletes_by_theirs_without_a_warning(peer, caplog):
+    settings = ConfirmedSettings({"log.disk.reserve.bytes": "999999999"})
+    settings.count({1: peer, 2: peer}, Electorate(me=0, machines={0: 0, 1: 1, 2: 2}, needed=2))
+
+    assert settings.number("log.disk.reserve.bytes") == 268435456
+    assert (settings.replaced, caplog.text) == ({}, "")
 
 
 def test_every_setting_whose_name_suggests_deleting_is_confirmed_or_only_sets_a_pace():

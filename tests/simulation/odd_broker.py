@@ -44,7 +44,9 @@ from ottla.simulation.world import World
 
 ODD = 0
 MINUTE_MS = 60_000
-DISK_BYTES = 100 << 20
+DISK_BYTES = 1000 << 20
+FREE_BYTES = 150 << 20
+"""Nearly full with the largest reserve, but not full."""
 
 TOPICS = {
     "plain": {},
@@ -61,6 +63,7 @@ RECORDS = 8
 USUAL = {
     **{key: it.default for key, it in SETTINGS.items() if key.startswith("group.")},
     "offsets.retention.check.interval.ms": "1000",
+    "log.disk.reserve.bytes": str(1 << 20),
     "default.replication.factor": "3",
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
@@ -278,7 +281,7 @@ class Watcher(Invariants):
 
 
 class Cluster:
-    """Three brokers with an archive, whose disks are half full. The odd one is the only voter."""
+    """Three brokers with an archive, whose disks are 85% full. The odd one is the only voter."""
 
     def __init__(self):
         self.world = world = World(1)
@@ -309,7 +312,8 @@ class Cluster:
         ]
         for machine in self.machines:
             machine.static_settings = dict(USUAL)
-            machine.disk.capacity_bytes, machine.disk.foreign_bytes = DISK_BYTES, DISK_BYTES // 2
+            machine.disk.capacity_bytes = DISK_BYTES
+            machine.disk.foreign_bytes = DISK_BYTES - FREE_BYTES
         self.user = User(self)
 
     def inventory_after(self, odd_settings):

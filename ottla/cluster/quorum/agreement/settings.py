@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from ottla.config.keeping import (
+    DELETING,
     KEEPING_ALL,
     UNCLEAN_ELECTIONS,
     confirmed_settings,
@@ -58,6 +59,7 @@ class ConfirmedSettings:
         values = self._own | replaced | uncompared_settings(self.own, votes)
         if self.is_confirmed and values.items() <= self._values.items():
             return
+        replaced = {key: it for key, it in replaced.items() if not DELETING[key].describes_machine}
         self.is_confirmed, self.replaced = True, replaced
         self._values |= values
         self._checked |= self._own | replaced

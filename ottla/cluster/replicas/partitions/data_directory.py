@@ -31,7 +31,11 @@ from typing import Final, TypeVar
 
 from ottla.cluster.replicas.partitions.damaged_files import DamagedFiles
 from ottla.cluster.replicas.partitions.disk_growth import DiskGrowth
-from ottla.cluster.replicas.partitions.spare_space import SpareSpace, kept_bytes
+from ottla.cluster.replicas.partitions.spare_space import (
+    NEARLY_FULL_RESERVES,
+    SpareSpace,
+    kept_bytes,
+)
 from ottla.model.administration import CompactionProgress
 from ottla.model.errors import DiskFullError, DiskStalledError, StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
@@ -271,6 +275,13 @@ class DataDirectory:
         if self._has_run_out:
             return free_bytes >= _left_free(reserve_bytes, Use.RELIEF)
         return free_bytes >= kept_bytes(reserve_bytes)
+
+    def is_short_with(self, reserve_bytes: int) -> bool:
+        """Return whether the disk would be full or nearly full with no more than this reserve."""
+        free_bytes, own_bytes = self._measure()
+        if self._has_run_out or (self.is_full and own_bytes <= reserve_bytes):
+            return True
+        return free_bytes < NEARLY_FULL_RESERVES * min(own_bytes, reserve_bytes)
 
     def measure_growth(self, now_ms: int) -> None:
         """Sample the free space. Call this about once per minute."""

@@ -2,13 +2,16 @@
 
 That takes a copy of the kept records (:mod:`ottla.storage.log.splitting`), so it needs a reason:
 
-* A partition is *short of space* on a nearly full disk, if another replica's disk is full, and near
-  its topic's size limit. Space is *urgent* then, and after its retention was lowered. Both last for
-  a while. A leader then also applies retention exactly (:mod:`ottla.storage.log.exact_retention`).
+* A partition's space is *urgent* on a nearly full disk, if another replica's disk is full, near its
+  topic's size limit, and after its retention was lowered. That lasts for a while. A leader then
+  also applies retention exactly (:mod:`ottla.storage.log.exact_retention`).
 * Records were deleted on request, or the partition was opened recently and may have missed an
   urgent time. Then the copy may be at most twice as large as what it frees.
 
 In a steady state neither holds, and segments are deleted whole.
+
+For the first three causes the partition is also *short of space*, and loses finished jobs that no
+retention would delete. So a disk must then be short with the reserve that peers confirm, too.
 
 A split must free at least one *step*, a sixteenth of the log. Its pieces have that size too, so
 they are later deleted whole, and are not copied again.
@@ -26,14 +29,16 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
+from ottla.cluster.replicas.partitions.data_directory import DISK_RESERVE_SHARE, DataDirectory, Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.replicas.partitions.spare_space import NEARLY_FULL_RESERVES
 from ottla.controller.disk_usage import DiskUsage
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import BrokerImage
 from ottla.model.limits import KIB, MIB
+from ottla.model.replacing import replace
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.log.removal import RemovedSegments
@@ -82,7 +87,7 @@ class _Watched(Struct):
     log_start_offset: int
     opened_ms: int
     short_until_ms: int = -1
-    lowered_until_ms: int = -1
+    urgent_until_ms: int = -1
 
 
 class Reclaimer:
@@ -110,6 +115,10 @@ class Reclaimer:
         self._current: tuple[Partition, Split] | None = None
         self._look_at_ms = 0
         self._on_full_peers: set[TopicPartition] = set()
+        self._on_short_peers: set[TopicPartition] = set()
+        """Those whose peer would also be full with the confirmed reserve."""
+        self.confirmed_reserve_bytes: Callable[[], int] = lambda: directory.reserve_bytes
+        """Returns this broker's reserve, or that of most machines if theirs is smaller."""
         self.measure_peer: MeasurePeer | None = None
         """Without it, only this broker's disk counts."""
         self.is_disk_short = False
@@ -121,6 +130,7 @@ class Reclaimer:
         """Find out where space is urgent; return whether a retention has just been lowered."""
         now_ms, is_lowered = self._clock.now_ms(), False
         self.is_disk_short = self._directory.is_full or self._directory.spare.is_nearly_full
+        is_confirmed = self._directory.is_short_with(self.confirmed_reserve_bytes())
         earlier, self._watched, self.urgent = self._watched, {}, []
         for name, partition in self._replicas.partitions.items():
             log, watched = partition.log, earlier.get(name)
@@ -132,16 +142,18 @@ class Reclaimer:
                 configs = self._configs(name)
                 keeps_less = configs != watched.configs and _keeps_less(log.config, watched.config)
                 if keeps_less and partition.had_records_when_reconfigured:
-                    watched.lowered_until_ms, is_lowered = now_ms + URGENT_MS, True
+                    watched.urgent_until_ms, is_lowered = now_ms + URGENT_MS, True
                 watched.config, watched.configs = log.config, configs
             self._watched[name] = watched
             if (
-                self.is_disk_short
-                or name in self._on_full_peers
+                is_confirmed
+                or name in self._on_short_peers
                 or self._replicas.size_limits.is_short_of_space(partition)
             ):
                 watched.short_until_ms = now_ms + URGENT_MS
-            if now_ms < max(watched.short_until_ms, watched.lowered_until_ms):
+            if self.is_disk_short or name in self._on_full_peers:
+                watched.urgent_until_ms = now_ms + URGENT_MS
+            if now_ms < max(watched.short_until_ms, watched.urgent_until_ms):
                 self.urgent.append(partition)
         return is_lowered
 
@@ -181,7 +193,7 @@ class Reclaimer:
         image, measure = self._replicas.image, self.measure_peer
         # It makes the same announcement as one that stops, or whose disk has failed.
         leaving = [each for each in image.brokers.values() if each.shutting_down]
-        self._on_full_peers = set()
+        self._on_full_peers, self._on_short_peers = set(), set()
         if measure is None or not leaving:
             return
         led = [name for name, each in self._replicas.partitions.items() if each.is_leader]
@@ -189,6 +201,8 @@ class Reclaimer:
             for disk in await asyncio.gather(*(measure(broker, led) for broker in leaving)):
                 if disk is not None and disk.is_exhausted:
                     self._on_full_peers.update(disk.replicas)
+                    if _is_short_with(disk, self.confirmed_reserve_bytes()):
+                        self._on_short_peers.update(disk.replicas)
 
     async def _look(self) -> None:
         urgent = set(self.urgent)
@@ -318,6 +332,12 @@ def _step_bytes(partition: Partition, *, without_bytes: int = 0) -> int:
 def _step_bytes_min(partition: Partition) -> int:
     """The segments of the simulation are smaller than any topic's."""
     return min(STEP_BYTES_MIN, partition.log.config.segment_bytes // 4 + 1)
+
+
+def _is_short_with(disk: DiskUsage, reserve_bytes: int) -> bool:
+    """What a peer withholds follows from its own settings."""
+    reserve_bytes = min(reserve_bytes, disk.total_bytes // DISK_RESERVE_SHARE)
+    return replace(disk, withheld_bytes=NEARLY_FULL_RESERVES * reserve_bytes).is_exhausted
 
 
 def _keeps_less(new: LogConfig, old: LogConfig) -> bool:

@@ -4,23 +4,34 @@ import pytest
 
 from ottla.cluster.coordination.coordinator.unread import Unread
 from ottla.cluster.replicas.partitions.reclaiming import URGENT_MS
+from ottla.controller.disk_usage import DiskUsage, ReplicaSize
+from ottla.model.errors import DiskFullError
+from ottla.model.limits import MIB
 from ottla.model.queues import COPY_RECORD, KEEP_UNFINISHED
+from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, Sharing
 from tests.cluster.replicas.partitions.test_reclaiming import RESERVE_BYTES, WithFreeSpace
+from tests.cluster.world import OTHER, broker
 
 QUEUE = {KEEP_UNFINISHED: "true", COPY_RECORD: "true"}
 
 
 class Queue(WithFreeSpace, Sharing):
     async def start_after_finishing_three_of_five(self):
+        await self.finish_three_of_five()
+        return await self.start_after_maintenance()
+
+    async def finish_three_of_five(self):
         for _ in range(5):
             await self.send(batch(b"job", timestamp_ms=self.clock.wall_ms()))
         worker = self.member(group_id="jobs")
         await worker.take()
         await worker.acknowledge(0, 3, AcknowledgeType.ACCEPT)
+
+    async def start_after_maintenance(self):
         await self.maintain()
         return self.partition("jobs").log.log_start_offset
 
@@ -48,6 +59,45 @@ async def test_rest_of_a_backlog_is_freed_for_a_while_after_the_shortage(queue, 
     await queue.maintain(passed_ms)
 
     assert await queue.start_after_finishing_three_of_five() == start
+
+
+@pytest.mark.parametrize(("free_eighths", "start"), [(12, 0), (7, 0), (5, 3)])
+async def test_disk_must_also_be_short_with_the_confirmed_reserve(queue, free_eighths, start):
+    queue.maintenance.reclaimer.confirmed_reserve_bytes = lambda: RESERVE_BYTES * 3 // 8
+    await queue.finish_three_of_five()
+    queue.free_bytes = RESERVE_BYTES * free_eighths // 8
+
+    assert await queue.start_after_maintenance() == start
+
+
+async def test_disk_that_has_run_out_is_short_with_any_reserve(queue):
+    queue.maintenance.reclaimer.confirmed_reserve_bytes = lambda: 0
+    await queue.finish_three_of_five()
+    queue.free_bytes = 0
+    queue.directory.fail(DiskFullError("no space left on device"))
+    queue.maintenance.reclaimer.watch()
+
+    assert queue.maintenance.reclaimer.is_short_of_space(queue.partition("jobs"))
+
+
+@pytest.mark.parametrize(("free_bytes", "start"), [(90 * MIB, 0), (MIB, 3)])
+async def test_full_follower_must_also_be_full_with_the_confirmed_reserve(queue, free_bytes, start):
+    async def measure(_broker, partitions):
+        return DiskUsage(
+            usable_bytes=free_bytes,
+            withheld_bytes=free_bytes,
+            total_bytes=1000 * MIB,
+            replicas=dict.fromkeys(partitions, ReplicaSize(0, 0)),
+        )
+
+    queue.free_bytes *= 100
+    await queue.finish_three_of_five()
+    queue.maintenance.reclaimer.measure_peer = measure
+    leaving = replace(broker(OTHER), shutting_down=True)
+    await queue.publish(brokers={**queue.image.brokers, OTHER: leaving})
+    await queue.maintain()
+
+    assert await queue.start_after_maintenance() == start
 
 
 async def test_finished_jobs_stay_while_there_is_space(queue):
