@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar, TypeVarTuple
+from typing import TypeVar, TypeVarTuple, cast
 from weakref import ref
 
 Owner = TypeVar("Owner")
@@ -19,8 +19,7 @@ def weakly(
     owner: Owner, method: Callable[[Owner, *Arguments], None]
 ) -> Callable[[*Arguments], None]:
     """Return a callback that calls ``method`` of ``owner``, unless that has been freed."""
-    callback: Callable[..., None] = partial(_call, ref(owner), method)
-    return callback
+    return cast("Callable[[*Arguments], None]", partial(_call, ref(owner), method))
 
 
 def _call(reference: ref[Owner], method: Callable[..., None], *arguments: object) -> None:
