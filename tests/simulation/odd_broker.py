@@ -1,7 +1,8 @@
 """A simulated cluster that stores every kind of state, and then gives one broker odd settings.
 
 That broker is the controller, leads every partition and coordinates everything, while ten minutes
-pass and work continues. Then it gets the usual settings again, and the state is listed.
+pass, work continues, and the events occur that some settings need before they delete. Then it gets
+the usual settings again, and the state is listed.
 """
 
 import asyncio
@@ -13,10 +14,10 @@ from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
 from ottla.config.settings import SETTINGS
 from ottla.controller.raft.settings import RaftSettings
-from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin
+from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, FetchOffsets
 from ottla.coordinator.share.requests import ShareHeartbeat
 from ottla.model.administration import ConfigOperation
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
@@ -44,22 +45,37 @@ from ottla.simulation.world import World
 
 ODD = 0
 MINUTE_MS = 60_000
+DAY_MS = 1_440 * MINUTE_MS
 DISK_BYTES = 1000 << 20
 FREE_BYTES = 150 << 20
 """Nearly full with the largest reserve, but not full."""
 
+COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"}
+ARCHIVED = {"remote.storage.enable": "true", "local.retention.bytes": "0"}
 TOPICS = {
-    "plain": {},
+    "plain": {"min.compaction.lag.ms": "0"},
     "reminders": {},
     "transfers": {},
-    "table": {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01"},
+    "table": {**COMPACTED, "min.compaction.lag.ms": "0"},
+    "history": COMPACTED,
+    "daily": {"retention.ms": str(DAY_MS)},
+    "backdated": {"write.caching": "false"},  # The checks cannot know one broker's default.
+    "trimmed": {},
+    "fragile": {"min.insync.replicas": "1"},
+    "spare": {},
     "keyed": {"key.index": "true"},
-    "archived": {"remote.storage.enable": "true", "local.retention.bytes": "0"},
+    "archived": ARCHIVED,
+    "unarchived": ARCHIVED,
 }
-QUEUES = ("finished", "rejected", "slow", "retried")
-PLAIN, FINISHED, REJECTED, SLOW, RETRIED = (TopicPartition(name, 0) for name in ("plain", *QUEUES))
+QUEUES = ("finished", "rejected", "slow", "retried", "failing", "hasty")
+FINISHED, REJECTED, SLOW, RETRIED, FAILING, HASTY = (TopicPartition(name, 0) for name in QUEUES)
+PLAIN, BACKDATED, TRIMMED, FRAGILE = (
+    TopicPartition(name, 0) for name in ("plain", "backdated", "trimmed", "fragile")
+)
+FILLED = ("table", "history", "daily", "trimmed", "keyed", "archived", "unarchived", *QUEUES)
 SCHEDULE = TopicPartition(SCHEDULED_RECORDS, 0)
 RECORDS = 8
+TRIMMED_TO = 2
 USUAL = {
     **{key: it.default for key, it in SETTINGS.items() if key.startswith("group.")},
     "offsets.retention.check.interval.ms": "1000",
@@ -67,6 +83,11 @@ USUAL = {
     "default.replication.factor": "3",
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
+    # The defaults of these keep the least, so no odd value could keep less.
+    "delete.topic.enable": "false",
+    "group.share.retry.backoff.ms": str(MINUTE_MS),
+    "log.cleaner.min.compaction.lag.ms": str(7 * DAY_MS),
+    "log.message.timestamp.type": "LogAppendTime",
 }
 NEED_CREDENTIALS = {
     "authorizer.enable",
@@ -74,6 +95,10 @@ NEED_CREDENTIALS = {
     "inter.broker.authentication.required",
 }
 """Simulated brokers have none, so a broker with one of these runs, but its peers are rejected."""
+
+
+def inherited(*keys):
+    return [ConfigChange(key=key, operation=ConfigOperation.DELETE) for key in keys]
 
 
 class User(CoroutineClient):
@@ -86,6 +111,8 @@ class User(CoroutineClient):
         self.admin = SimulatedAdmin(cluster.network, self, [1, 2])
         self._may_commit = asyncio.Event()
         self._members = count()
+        self._acknowledged = {}
+        self._has_skipped = False
         self._watcher = cluster.invariants
 
     def leader_of(self, partition):
@@ -113,6 +140,15 @@ class User(CoroutineClient):
         for key, value, *headers in records:
             builder.append(key=key, value=value, headers=headers, timestamp_ms=self.clock.wall_ms())
         return await self.call(partition, Produce(partition, builder.build(), ACKS_ALL, 1_000))
+
+    async def try_append(self, partition, timestamp_ms):
+        """A setting may reject the record, but must not lose it afterwards."""
+        builder = BatchBuilder()
+        builder.append(key=b"tried", value=bytes(400), timestamp_ms=timestamp_ms)
+        if (leader := self.leader_of(partition)) is not None:
+            answer = await self.ask(leader, Produce(partition, builder.build(), ACKS_ALL, 1_000))
+            if not isinstance(answer, OttlaError | None):
+                self._acknowledged[partition] = b"tried", bytes(400)
 
     async def send_idempotently(self):
         producer = {"producer_id": 1 << 41, "producer_epoch": 0, "base_sequence": 0}
@@ -167,12 +203,18 @@ class User(CoroutineClient):
         for name in QUEUES:
             await admin.create_queue(name, partitions=1)
         lock, attempts = "share.record.lock.duration.ms", "share.delivery.count.limit"
+        backoff = "share.retry.backoff.ms"
         await admin.alter_configs(
             {
                 ConfigResource.group("slow"): [ConfigChange(key=lock, value=str(MINUTE_MS))],
                 ConfigResource.group("retried"): [
-                    ConfigChange(key=key, operation=ConfigOperation.DELETE)
-                    for key in (lock, attempts, "share.retry.backoff.ms")
+                    *inherited(lock, attempts),
+                    ConfigChange(key=backoff, value="0"),
+                ],
+                ConfigResource.group("failing"): inherited(attempts, backoff),
+                ConfigResource.group("hasty"): [
+                    *inherited(attempts, "share.retry.backoff.max.ms"),
+                    ConfigChange(key=backoff, value="1000"),
                 ],
             }
         )
@@ -181,7 +223,7 @@ class User(CoroutineClient):
         )
 
     async def store(self):
-        for name in ("plain", "table", "keyed", "archived", *QUEUES):
+        for name in ("plain", *FILLED):
             for number in range(RECORDS):
                 record = b"%d" % (number % 4), (b"%d" % number).ljust(400)
                 await self.append(TopicPartition(name, 0), [record])
@@ -194,6 +236,9 @@ class User(CoroutineClient):
         await self.admin.alter_group_offsets(
             "billing", {PLAIN: OffsetAndMetadata(3, metadata="note")}
         )
+        await self.admin.alter_group_offsets("behind", {TRIMMED: OffsetAndMetadata(1)})
+        self._watcher.ledger(TRIMMED).deleted(TRIMMED_TO)
+        await self.admin.delete_records({TRIMMED: TRIMMED_TO})
         for number, minutes in enumerate((5, 5, 5_000, 5_000)):
             due = schedule_headers.NOT_BEFORE, b"%d" % (self.clock.wall_ms() + minutes * MINUTE_MS)
             target = schedule_headers.TOPIC, b"reminders"
@@ -216,7 +261,7 @@ class User(CoroutineClient):
         partitions = [
             TopicPartition(it.name, each.partition) for it in topics for each in it.partitions
         ]
-        await self.admin.reassign(dict.fromkeys(partitions, (ODD, 1, 2)))
+        await self.admin.reassign(dict.fromkeys(partitions, (ODD, 1, 2)) | {FRAGILE: (1, 2)})
 
     async def elect(self):
         with suppress(OttlaError):
@@ -229,7 +274,25 @@ class User(CoroutineClient):
             self.work(REJECTED, AcknowledgeType.REJECT),
             self.work(SLOW, seconds=8),
             self.work(RETRIED, seconds=8, in_the_end=AcknowledgeType.RELEASE),
+            self.work(FAILING, AcknowledgeType.RELEASE, seconds=2),
+            self.work(HASTY, AcknowledgeType.RELEASE, seconds=8),
+            self.try_append(BACKDATED, timestamp_ms=1),
+            self._make_mistakes(),
+            self._resume(),
         )
+
+    async def _make_mistakes(self):
+        with suppress(OttlaError):
+            await self.admin.delete_topics(["spare"])
+        with suppress(OttlaError):
+            change = ConfigChange(key="remote.storage.enable", value="false")
+            await self.admin.alter_configs({ConfigResource.topic("unarchived"): [change]})
+
+    async def _resume(self):
+        """A consumer that is told nothing else skips to the end of the log."""
+        request = FetchOffsets(group_id="behind", partitions=[TRIMMED], resumes=True)
+        found = await self.ask(ODD, Ask(lambda it: it.groups.submit(request)))
+        self._has_skipped = not isinstance(found, OttlaError | None) and found[0].is_out_of_range
 
     async def inventory(self):
         admin = self.admin
@@ -239,6 +302,11 @@ class User(CoroutineClient):
             await self.work(REJECTED, AcknowledgeType.REJECT)
         for name in await admin.list_topics():
             found[name] = await self._records(TopicPartition(name, 0))
+        found["lost"] = [
+            name for name, it in self._acknowledged.items() if it not in found[name.topic]
+        ]
+        del found[BACKDATED.topic], found[FRAGILE.topic]
+        found["has skipped"] = self._has_skipped
         # Compaction may remove a value once it has been replaced.
         found["table"] = dict(found["table"])
         for name in QUEUES:
@@ -252,7 +320,8 @@ class User(CoroutineClient):
         return found
 
     async def _records(self, partition):
-        records, offset, limits = [], 0, FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=1 << 20)
+        records, offset = [], TRIMMED_TO if partition == TRIMMED else 0
+        limits = FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=1 << 20)
         while True:
 
             async def fetch(services, offset=offset):
@@ -260,7 +329,10 @@ class User(CoroutineClient):
                 (result,) = await services.fetch.fetch([wanted], limits)
                 return getattr(result, "error", result)
 
-            fetched = await self.call(partition, Ask(fetch))
+            try:
+                fetched = await self.call(partition, Ask(fetch))
+            except OffsetOutOfRangeError:
+                return []
             records += (
                 (record.key, record.value)
                 for batch in split_batches(fetched.records)
@@ -283,7 +355,7 @@ class Watcher(Invariants):
 class Cluster:
     """Three brokers with an archive, whose disks are 85% full. The odd one is the only voter."""
 
-    def __init__(self):
+    def __init__(self, machinery=None):
         self.world = world = World(1)
         self.network = Network(world)
         archives = Archives(world)
@@ -305,7 +377,7 @@ class Cluster:
                 self.network,
                 number,
                 settings=settings,
-                machinery=Machinery(),
+                machinery=machinery or Machinery(),
                 watcher=self.invariants,
             )
             for number in range(3)
@@ -328,7 +400,7 @@ class Cluster:
                         machine.kill(power=True)
 
     def _run(self, odd_settings):
-        world, user = self.world, self.user
+        user = self.user
         self.machines[ODD].static_settings["log.cleaner.enable"] = "false"  # until it is odd
         for machine in self.machines:
             machine.start()
@@ -337,20 +409,43 @@ class Cluster:
         user.do(user.store())
         user.do(user.prefer_odd_broker())
         self._restart_with(odd_settings)
-        world.counts["clock jumps"] += 1
-        user.clock.wall_offset_ms = 10 * MINUTE_MS
-        for machine in self.machines:
-            machine.set_clock(10 * MINUTE_MS)
-        user.do(
-            user.continue_work() if NEED_CREDENTIALS.isdisjoint(odd_settings) else asyncio.sleep(10)
-        )
+        self._set_clocks(10 * MINUTE_MS)
+        if NEED_CREDENTIALS.isdisjoint(odd_settings):
+            user.do(user.continue_work())
+            self._set_clocks(2 * DAY_MS)
+            user.do(asyncio.sleep(3))
+            self._set_clocks(10 * MINUTE_MS)
+            self._offer_unclean_election()
+        else:
+            user.do(asyncio.sleep(10))
         self._restart_with({})
         return user.do(user.inventory())
 
-    def _restart_with(self, settings):
-        machine = self.machines[ODD]
+    def _set_clocks(self, offset_ms):
+        self.world.counts["clock jumps"] += 1
+        self.user.clock.wall_offset_ms = offset_ms
+        for machine in self.machines:
+            machine.set_clock(offset_ms)
+
+    def _offer_unclean_election(self):
+        """For a while, the only running replica of a partition lacks its last record."""
+        user, (_, complete, stale) = self.user, self.machines
+        # Their stop follows the restart of the only voter, and the two can count as stalls.
+        self.invariants.demotions.allow([complete.id, stale.id])
+        self._stop(stale)
+        user.do(user.try_append(FRAGILE, user.clock.wall_ms()))
+        self._stop(complete)
+        for machine in (stale, complete):
+            machine.start()
+            user.do(asyncio.sleep(3))
+
+    def _stop(self, machine):
         machine.stop()
         self._await(lambda: machine.process and "the broker still runs")
+
+    def _restart_with(self, settings):
+        machine = self.machines[ODD]
+        self._stop(machine)
         machine.static_settings = USUAL | settings
         machine.start()
         if NEED_CREDENTIALS.isdisjoint(settings):
@@ -360,7 +455,8 @@ class Cluster:
     def _led_by_another(self):
         self.user.do(self.user.elect())
         topics = self.invariants.image.topics
-        return next((name for name, it in topics.items() if it.partitions[0].leader != ODD), None)
+        led = {name for name, it in topics.items() if it.partitions[0].leader == ODD}
+        return min(topics.keys() - led - {FRAGILE.topic}, default=None)
 
     def _await(self, missing):
         self.world.run_until_nothing(missing, MINUTE_MS, "Recovers")

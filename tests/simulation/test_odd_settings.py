@@ -1,7 +1,7 @@
 """No setting of one broker, however extreme, makes the cluster lose anything that it stores.
 
 The cases come from the table of settings, so a new setting is tested whether or not it is declared
-as one that deletes.
+as one that deletes. A broker that trusts its own file shows that the losses would be noticed.
 """
 
 from functools import cache
@@ -11,11 +11,51 @@ import pytest
 from ottla.config import values
 from ottla.config.broker_config import BadConfigurationError, broker_config
 from ottla.config.broker_setting import Section
+from ottla.config.keeping import DELETING
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_setting import SettingType
-from tests.simulation.odd_broker import RECORDS, USUAL, Cluster
+from ottla.simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
+from ottla.simulation.world import Violation
+from tests.simulation.odd_broker import QUEUES, RECORDS, USUAL, Cluster
 
 IN_THE_GATE = {"log.max.topic.bytes=0"}
+SHARING_RUNS = (
+    *("connections.", "diagnostics.", "http.", "listener", "max.connections", "quota."),
+    *("sasl.", "socket.", "ssl."),
+)
+"""These neither write nor delete. Others run alone, because one could stop what another deletes."""
+
+NOTICED = {
+    "brokers.per.machine": ("1000", "finished"),
+    "clock.jump.delay.ms": ("0", "daily"),
+    "delete.topic.enable": ("true", "spare"),
+    "group.resume.at.log.start": ("false", "has skipped"),
+    "group.share.delivery.count.limit": ("1", "jobs of retried"),
+    "group.share.record.lock.duration.ms": ("1000", "jobs of retried"),
+    "group.share.retry.backoff.max.ms": ("0", "jobs of hasty"),
+    "group.share.retry.backoff.ms": ("0", "jobs of failing"),
+    "log.cleaner.delete.retention.ms": ("0", "table"),
+    "log.cleaner.min.compaction.lag.ms": ("0", "history"),
+    "log.cleanup.policy": ("compact", "plain"),
+    "log.disk.reserve.bytes": (str(2**63 - 1), "finished"),
+    "log.max.topic.bytes": ("0", "finished"),
+    "log.message.timestamp.type": ("CreateTime", "lost"),
+    "log.remote.delete.on.disable": ("true", "NoFalseOutOfRange"),
+    "log.retention.bytes": ("0", "NothingGoesEarly"),
+    "log.retention.ms": ("0", "NothingGoesEarly"),
+    "offsets.retention.minutes": ("1", "offsets"),
+    "producer.id.expiration.ms": ("1", "retry"),
+    "transactional.id.expiration.ms": ("1", "transactions"),
+    "unclean.leader.election.enable": ("true", "LeaderCompleteness"),
+}
+"""A value that deletes, and the entry of the inventory or the invariant that shows it."""
+
+UNNOTICED = {
+    "archive.delete.delay.ms": "removes objects of deleted records, which only a copy still needs",
+    "log.local.retention.bytes": "removes local copies of records that the archive still serves",
+    "log.local.retention.ms": "removes local copies of records that the archive still serves",
+    "log.remote.storage.enable": "stops uploads, and the records then stay on the disks",
+}
 
 
 def extremes(setting):
@@ -53,19 +93,21 @@ def nearest_accepted(key, value):
 
 
 def accepted_extremes(key):
-    usual = "s3://simulated" if key == "archive.location" else SETTINGS[key].default
+    usual = (USUAL | {"archive.location": "s3://simulated"}).get(key, SETTINGS[key].default)
     found = dict.fromkeys(nearest_accepted(key, each) for each in extremes(SETTINGS[key]))
     return [each for each in found if each != usual]
 
 
 def cases():
-    inert = {
-        key: accepted_extremes(key) for key, it in SETTINGS.items() if it.section is Section.INERT
+    shared = {
+        key: accepted_extremes(key)
+        for key, it in SETTINGS.items()
+        if it.section is Section.INERT or key.startswith(SHARING_RUNS)
     }
-    for name, end in (("lowest", 0), ("highest", -1)):
-        settings = {key: each[end] for key, each in inert.items() if each}
-        yield pytest.param(settings, id=f"{name} without effect", marks=pytest.mark.slow)
-    for key in sorted(SETTINGS.keys() - inert.keys() - {"node.id"}):
+    for number in range(max(map(len, shared.values()))):
+        settings = {key: each[number] for key, each in shared.items() if number < len(each)}
+        yield pytest.param(settings, id=f"shared run {number}", marks=pytest.mark.slow)
+    for key in sorted(SETTINGS.keys() - shared.keys() - {"node.id"}):
         for value in accepted_extremes(key):
             name = f"{key}={value}"
             yield pytest.param(
@@ -81,7 +123,7 @@ def usual_inventory():
 def test_cluster_with_equal_settings_keeps_every_kind_of_state():
     found = usual_inventory()
 
-    for topic in ("keyed", "archived", "finished", "rejected", "slow"):
+    for topic in ("history", "daily", "keyed", "archived", "unarchived", *QUEUES):
         assert len(found[topic]) == RECORDS, topic
     assert (len(found["plain"]), found["retry"]) == (RECORDS + 1, RECORDS)
     assert found["table"][b"0"] is None
@@ -92,10 +134,38 @@ def test_cluster_with_equal_settings_keeps_every_kind_of_state():
     ]
     assert (len(found["reminders"]), found["scheduled"]) == (2, 2)
     assert [each.offset for each in found["offsets"].values()] == [3]
-    assert found["jobs of retried"] == (RECORDS, 0)
+    assert {found[f"jobs of {name}"] for name in ("retried", "failing", "hasty")} == {(RECORDS, 0)}
+    assert (found["spare"], found["lost"], found["has skipped"]) == ([], [], False)
     assert (found["is committed"], found["transactions"]) == (True, ["bank", "idle"])
 
 
 @pytest.mark.parametrize("settings", list(cases()))
 def test_extreme_setting_of_one_broker_loses_nothing(settings):
     assert Cluster().inventory_after(settings) == usual_inventory()
+
+
+def signs_of_loss_without_confirmation(settings):
+    cluster = Cluster(LIFETIME_FAULTS["own-settings"].profile.machinery)
+    try:
+        found = cluster.inventory_after(settings)
+    except Violation as violation:
+        return [violation.invariant]
+    return [name for name, usual in usual_inventory().items() if found.get(name) != usual]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", sorted(DELETING.keys() - UNNOTICED.keys()))
+def test_loss_is_noticed_if_a_broker_trusts_its_own_value(key):
+    value, sign = NOTICED[key]
+
+    assert value in accepted_extremes(key)
+    assert sign in signs_of_loss_without_confirmation({key: value})
+
+
+@pytest.mark.slow
+def test_broker_that_trusts_the_usual_values_loses_nothing():
+    assert signs_of_loss_without_confirmation({}) == []
+
+
+def test_every_setting_that_deletes_is_noticed_or_has_a_reason():
+    assert sorted([*NOTICED, *UNNOTICED]) == sorted(DELETING)
