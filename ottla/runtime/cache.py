@@ -121,10 +121,10 @@ class Cache(Generic[Key, Value]):
 
 
 def remembered(bytes_max: int) -> Callable[[Callable[[Key], Value]], Callable[[Key], Value]]:
-    """Decorate a function of one argument as ``lru_cache`` does, but with a bound in bytes."""
+    """Decorate a function of one argument so that a :class:`Memo` keeps its results."""
 
     def decorate(compute: Callable[[Key], Value]) -> Callable[[Key], Value]:
-        results: Cache[Key, tuple[Value]] = Cache(bytes_max, weigh=entry_bytes)
+        results: Memo[Key, tuple[Value]] = Memo(bytes_max)
 
         def look_up(key: Key) -> Value:
             if (result := results.get(key)) is None:

@@ -1,5 +1,7 @@
 """The positions that segments cache are bounded for the whole process."""
 
+from weakref import ref
+
 from ottla.storage.segment.segment import GROWN_POSITIONS_MAX, KnownPositions
 
 
@@ -22,3 +24,7 @@ def test_segment_keeps_only_its_latest_positions_once_many_others_have_grown():
         with_positions(5)
 
     assert known(positions) == [98, 99]
+
+
+def test_positions_of_a_deleted_segment_are_freed():
+    assert ref(with_positions(100))() is None

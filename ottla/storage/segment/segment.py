@@ -20,6 +20,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
+from weakref import ref
 
 from msgspec import Struct
 
@@ -68,7 +69,8 @@ class CountedRun(NamedTuple):
 GROWN_POSITIONS_MAX: Final = 2_000
 """Segments of the process that know more than a few positions: at most 24 MB."""
 
-_GROWN: Final[deque[KnownPositions]] = deque()
+_GROWN: Final[deque[ref[KnownPositions]]] = deque()
+"""The references are weak, so that the positions of a deleted segment are freed with it."""
 
 
 class KnownPositions:
@@ -79,7 +81,7 @@ class KnownPositions:
     one of these for each segment, so only those that have grown most recently keep more than a few.
     """
 
-    __slots__ = ("_generation", "_older", "_younger")
+    __slots__ = ("__weakref__", "_generation", "_older", "_younger")
 
     _FEW: Final = 4
     _GENERATION: Final = 64
@@ -100,9 +102,9 @@ class KnownPositions:
             self._older, self._younger = self._younger, {}
             return
         self._generation = self._GENERATION
-        _GROWN.append(self)
-        if len(_GROWN) > GROWN_POSITIONS_MAX:
-            _GROWN.popleft().shrink()
+        _GROWN.append(ref(self))
+        if len(_GROWN) > GROWN_POSITIONS_MAX and (oldest := _GROWN.popleft()()) is not None:
+            oldest.shrink()
 
     def shrink(self) -> None:
         """Keep only the latest few positions."""
