@@ -27,4 +27,6 @@ def test_segment_keeps_only_its_latest_positions_once_many_others_have_grown():
 
 
 def test_positions_of_a_deleted_segment_are_freed():
-    assert ref(with_positions(100))() is None
+    positions = ref(with_positions(100))
+
+    assert positions() is None
