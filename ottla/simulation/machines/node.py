@@ -10,7 +10,7 @@ A process is either *killed* (it loses its memory and, depending on the seed, un
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path
 from typing import Any, Final
 
@@ -51,6 +51,7 @@ from ottla.simulation.workloads.clients.conversation import (
     Ask,
     AskCoordinator,
     AskGroup,
+    AskInTurn,
     AskMetadata,
     AskRegistry,
     Deleted,
@@ -275,26 +276,33 @@ class BrokerProcess(Process):
         try:
             if not self.is_serving:
                 raise BrokerNotAvailableError("the broker starts or stops")
-            match request:
-                case AskMetadata():
-                    respond(self.broker.wired.control.metadata.image)
-                case Produce():
-                    respond(await self.produce(request))
-                case Fetch():
-                    respond(await self.fetch(request))
-                case AskCoordinator():
-                    groups = self.broker.services.groups
-                    respond(await groups.coordinator_of(request.group_id))
-                case AskGroup():
-                    respond(await self.broker.services.groups.submit(request.request))
-                case Ask():
-                    respond(await request.of(self.broker.services))
-                case AskRegistry():
-                    respond(await request.of(self.broker.schemas))
-                case _:
-                    raise AssertionError(request)
+            respond(await self._response(request))
         except OttlaError as error:
             respond(error)
+
+    async def _response(self, request: object) -> object:
+        broker = self.broker
+        work: Awaitable[object]
+        match request:
+            case AskMetadata():
+                return broker.wired.control.metadata.image
+            case Produce():
+                work = self.produce(request)
+            case Fetch():
+                work = self.fetch(request)
+            case AskCoordinator():
+                work = broker.services.groups.coordinator_of(request.group_id)
+            case AskGroup():
+                work = broker.services.groups.submit(request.request)
+            case Ask():
+                work = request.of(broker.services)
+            case AskInTurn():
+                work = request.of(broker.services, broker.gate)
+            case AskRegistry():
+                work = request.of(broker.schemas)
+            case _:
+                raise AssertionError(request)
+        return await work
 
     async def produce(self, request: Produce) -> object:
         """Append as for a client, and return the base offset."""

@@ -20,6 +20,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final
 
+from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend, Services
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.errors import OutOfOrderSequenceError, Result, RetriableError
@@ -28,7 +29,7 @@ from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.workloads.clients.conversation import Ask, Produce
+from ottla.simulation.workloads.clients.conversation import AskInTurn, Produce
 from ottla.simulation.workloads.clients.producers_consumers import (
     APPEND_TIMEOUT_MS,
     CALL_TIMEOUT_MS,
@@ -161,7 +162,7 @@ class LibrdkafkaProducer(_Producer):
         self._site.network.call(
             self._client,
             leader,
-            Ask(partial(_serve_connection, self._partition, batches, gaps_ms)),
+            AskInTurn(partial(_serve_connection, self._partition, batches, gaps_ms)),
             replied=partial(self._replied, values),
             timeout_ms=CALL_TIMEOUT_MS + sum(gaps_ms),
         )
@@ -241,12 +242,17 @@ class JavaProducer(_Producer):
 
 
 async def _serve_connection(
-    partition: TopicPartition, batches: Sequence[bytes], gaps_ms: Sequence[int], services: Services
+    partition: TopicPartition,
+    batches: Sequence[bytes],
+    gaps_ms: Sequence[int],
+    services: Services,
+    gate: Gate,
 ) -> list[Result[PartitionAppended]]:
     """Append each batch when it arrives, as a server does, even if the client has left."""
     begun = []
     for batch, gap_ms in zip(batches, gaps_ms, strict=True):
         await asyncio.sleep(gap_ms / 1000)
+        gate.check()
         parts = [PartitionToAppend(partition, split_batches(batch))]
         begun.append(
             await services.produce.prepare_and_begin(

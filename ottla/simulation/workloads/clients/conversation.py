@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
+from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.schemas import SchemaService
 from ottla.cluster.api.services import Services, WritingTransaction
 from ottla.coordinator.requests import GroupRequest
@@ -71,6 +72,13 @@ class Ask:
     """A request to one of the services that both servers call; answered as that answers."""
 
     of: Callable[[Services], Awaitable[object]]
+
+
+@dataclass(frozen=True, slots=True)
+class AskInTurn:
+    """The requests of one connection, each of which must pass the broker's gate when it arrives."""
+
+    of: Callable[[Services, Gate], Awaitable[object]]
 
 
 @dataclass(frozen=True, slots=True)
