@@ -30,7 +30,7 @@ def authorizer(*, allows=False, super_users=()):
 class Inner:
     """A session without records."""
 
-    drop = limit_records_held = extend_locks = closed_with = None
+    drop = count_inactive = limit_records_held = extend_locks = closed_with = None
 
     def update(self, *_):
         pass
