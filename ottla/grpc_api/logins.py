@@ -1,6 +1,6 @@
 """Bounds what gRPC's callers hold before they have logged in.
 
-gRPC accepts and reads its connections by itself, and shows only their complete calls. So a
+grpcio accepts and reads its own connections, and shows only their complete calls. So a
 connection counts as logged in once one of its calls has, and the others are found among the
 process's sockets. That search takes time, so it runs only after many descriptors have been opened.
 If too many connections have not logged in, the oldest are dropped. Until then, the server's limit

@@ -11,7 +11,7 @@ belongs. It is called whenever the partition's state changes, and leaves the par
     * being looked up: it has no position yet, or its position is out of range or unverified;
     * paused, or blocked by an error until the application seeks elsewhere.
 
-An error that may end by itself never blocks a partition. The partition backs off and is retried,
+A transient error never blocks a partition. The partition backs off and is retried,
 and the application gets the error through :mod:`ottla.client.consumer.rejections`: at once if
 access is denied, and otherwise when it has outlasted a failover. Likewise, a partition waits for a
 schema that cannot be loaded, while the others continue.

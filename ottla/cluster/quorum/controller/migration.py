@@ -5,7 +5,7 @@ with one entry (:func:`ottla.controller.features.migrate`). Brokers of older ver
 that entry, so it is written only if none of them runs:
 
 * The controller first waits until each registered broker has greeted it. It waits only for
-  :data:`MIGRATION_WAIT_MS`, because a broker may be lost for good.
+  :data:`MIGRATION_WAIT_MS`, because a broker may be permanently lost.
 * If any peer has greeted it as an older version, the controller exits instead.
 * Any other broker exits if the controller is of an older version, which would never migrate.
 
