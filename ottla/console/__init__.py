@@ -8,6 +8,7 @@ Read in this order:
 * ``application.py``: the routes. ``guard.py`` and ``clients.py`` admit a request, and act as its
   user.
 * ``page.py``: what each handler gets. ``transactions.py`` is a short example of one.
+* ``forms.py``: how a form does what its page showed, once.
 * ``records.py``, ``selection.py`` and ``browsing.py``: the search for records, which is the hardest
   page.
 """

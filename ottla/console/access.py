@@ -61,7 +61,6 @@ async def access_page(page: Page) -> Response:
         asked=asked,
         verdict=await _verdict(admin, asked) if asked["user"] and rules is not None else None,
         may_send_password=_is_private(page),
-        done=page.asked("done"),
     )
 
 

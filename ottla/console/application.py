@@ -35,6 +35,7 @@ from ottla.console.clients import (
 )
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
 from ottla.console.download import download_records
+from ottla.console.forms import UnconfirmedError, fingerprint
 from ottla.console.group_resets import ask_to_reset, reset_group
 from ottla.console.group_rows import STATUSES
 from ottla.console.groups import group_page, groups_page, topic_groups_page
@@ -187,7 +188,9 @@ def console(
             user = _user_of(request.headers.get("authorization", ""))
             page = Page(request, clients=clients, user=user, templates=templates)
             needs_login = needs_user and not user.username
-            response = await _answered(page, login_page if needs_login else handler)
+            respond = partial(_answered, page, login_page if needs_login else handler)
+            key = await page.form_key() if changes else None
+            response = await (clients.forms.once(key, respond) if key else respond())
             response.headers.update(HEADERS)
             response.headers[PAUSE_HEADER] = str(page_pause_ms(time.process_time() - began_s))
             return response
@@ -217,6 +220,7 @@ def _templates(*, has_users: bool, cluster_name: str) -> Environment:
     )
     templates.globals.update(
         address=address,
+        fingerprint=fingerprint,
         version=__version__,
         has_users=has_users,
         cluster_name=cluster_name,
@@ -249,6 +253,8 @@ def _transport_of(request: Request) -> Transport:
 async def _answered(page: Page, handler: Handler) -> Response:
     try:
         return await handler(page)
+    except UnconfirmedError as unconfirmed:
+        return await page.show(unconfirmed.question)
     except OttlaError as error:
         status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 400)
         if await page.needs_registry_login(error):

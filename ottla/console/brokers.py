@@ -100,7 +100,6 @@ async def broker_page(page: Page) -> Response:
         own=own_source(resource),
         find=page.asked("find"),
         without_links=without_links,
-        done=page.asked("done"),
     )
 
 
@@ -122,7 +121,9 @@ async def change_broker(page: Page) -> Response:
         if warnings:
             return await page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
     await admin.alter_configs({resource: [change]})
-    return page.go_to("brokers", page.path("broker"), done=key)
+    whose = "all brokers" if page.path("broker") == ALL else f"broker {resource.name}"
+    done = f"{key} of {whose} " + ("was reset." if form.get("reset") else f"is now {value}.")
+    return page.go_to("brokers", page.path("broker"), done=done)
 
 
 async def _not_set(admin: Admin, keys: Collection[str]) -> Sequence[ConfigEntry]:

@@ -13,6 +13,7 @@ from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.settings import ConnectionOptions
 from ottla.console.checkup import Checkup
 from ottla.console.commands import program_for
+from ottla.console.forms import Forms
 from ottla.console.lag_trends import LagTrends
 from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
@@ -106,6 +107,7 @@ class Clients:
         self.connect_worker = connect_worker
         self.worker = ConsoleWorker()
         """Shared by all users. Its process runs only while it is needed."""
+        self.forms = Forms()
         self.downloads = 0
         """How many are being gathered or sent."""
         self.download_bytes_max = min(

@@ -55,7 +55,6 @@ async def connectors_page(page: Page) -> Response:
         reports=reports,
         all_warnings=all_warnings,
         worker=redact(page.clients.connect_worker),
-        done=page.asked("done"),
     )
 
 
@@ -72,7 +71,6 @@ async def connector_page(page: Page) -> Response:
         snapshot=found.snapshot,
         slot=found.slot,
         config=sorted(found.config.items()),
-        done=page.asked("done"),
     )
 
 
@@ -89,7 +87,7 @@ async def change_connector(page: Page) -> Response:
         act(worker, name)
 
     await _asked(page, change)
-    return page.go_to("connectors", name, done=done)
+    return page.go_to("connectors", name, done=f"The connector {name} {done}.")
 
 
 async def _check_may_alter(admin: Admin) -> None:

@@ -134,7 +134,6 @@ async def _group_page(page: Page, name: str) -> Response:
         partitions=[(each, _trend(growth.get(each.topic_partition))) for each in partitions],
         trend=_trend(sum(growth.values()) if growth else None),
         lag_chart=chart({"in": [*history, *present]}, number),
-        done=page.asked("done"),
     )
 
 

@@ -38,7 +38,6 @@ async def jobs_page(page: Page) -> Response:
     return await page.render(
         "jobs.html",
         queue=queue,
-        done=page.asked("done"),
         state=state,
         jobs=found.jobs,
         decoded=await (await page.decoding()).decode_list(found.jobs),
@@ -81,7 +80,6 @@ async def job_page(page: Page) -> Response:
         "job.html",
         status=404 if job is None else 200,
         queue=queue,
-        done=page.asked("done"),
         job_id=page.asked("id"),
         job=job,
         value=value,

@@ -17,6 +17,15 @@ from ottla.config.points_in_time import timestamp_of
 from ottla.config.quantities import whole_number_of
 from ottla.console.clients import Clients, Credentials, Viewer
 from ottla.console.decoding import Decoding
+from ottla.console.forms import (
+    CONFIRMED,
+    TOKEN,
+    Message,
+    Question,
+    UnconfirmedError,
+    fingerprint,
+    with_tokens,
+)
 from ottla.console.log_reader import LogReader
 from ottla.console.pace import REFRESH_HEADER, Pacer
 from ottla.console.prefix import with_prefix
@@ -79,7 +88,21 @@ class Page:
         return min(number_in(name, given), most) if given else default
 
     async def form(self) -> Mapping[str, str]:
-        """Return the fields that were sent."""
+        """Return the fields that were sent: in the body of a POST, otherwise in the address."""
+        fields = await self._fields()
+        fields.pop(TOKEN, None)
+        return fields
+
+    async def form_key(self) -> str | None:
+        """Return what a repetition of this request has in common with it, if it has a token."""
+        fields = await self._fields()
+        return fingerprint(self.user, self.request.url, fields) if TOKEN in fields else None
+
+    async def _fields(self) -> dict[str, str]:
+        if self.request.method != "POST":
+            fields = dict(self.request.query_params)
+            fields.pop(CONFIRMED, None)  # a link confirms nothing
+            return fields
         body = (await self.request.body()).decode("utf-8", "replace")
         return dict(parse_qsl(body, keep_blank_values=True))
 
@@ -88,16 +111,47 @@ class Page:
 
         A macro or a filter is one step, so a template must not put a long loop into one.
         """
+        done = self.asked("done")
         pieces = self._templates.get_template(template).generate(
             cluster_id=self.clients.cluster_id(self.user),
             path=self.request.url.path,
             user=self.user.username,
             now_ms=now_ms(),
             list_gaps=self.gaps,
+            message=self.clients.forms.message(self.user.username, done) if done else None,
+            is_posted=self.request.scope.get("method") == "POST",
             **values,
         )
-        html = "".join(await Pacer().collect(pieces))
+        html = with_tokens("".join(await Pacer().collect(pieces)))
         return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
+
+    async def confirm(self, question: Question) -> None:
+        """Raise :exc:`UnconfirmedError` unless the user has confirmed the question's facts."""
+        form = await self.form()
+        if form.get(CONFIRMED) != fingerprint(*question.facts):
+            raise UnconfirmedError(question)
+        if question.name and form.get("confirm", "").strip() != question.name:
+            raise InvalidRequestError(f"to confirm, type the name {question.name}")
+
+    async def show(self, question: Question) -> Response:
+        """Return the page that asks a question, and sends the confirmation to this path."""
+        form = await self.form()
+        fields = {**form, **question.fields, CONFIRMED: fingerprint(*question.facts)}
+        fields.pop("confirm", None)
+        return await self.render(
+            question.template,
+            status=409 if self.request.method == "POST" else 200,
+            title=question.title,
+            says=question.says,
+            action=quote(self.request.scope["path"]),
+            fields=fields,
+            back=question.back,
+            name=question.name,
+            leave=question.leave,
+            is_dangerous=question.is_dangerous or bool(question.name),
+            has_changed=CONFIRMED in form,
+            **question.values,
+        )
 
     async def ask(
         self,
@@ -124,6 +178,7 @@ class Page:
             name=name,
             leave=leave,
             is_dangerous=is_dangerous or bool(name),
+            has_changed=False,
         )
 
     async def warn(
@@ -149,8 +204,10 @@ class Page:
         found += [("next", skip + rows)] if skip + rows < count else []
         return [(name, address(*parts, **asked, skip=at)) for name, at in found]
 
-    def go_to(self, *parts: str, **query: str) -> Response:
-        """Redirect after a change, so that a reload does not repeat it."""
+    def go_to(self, *parts: str, done: str = "", link: str = "", **query: str) -> Response:
+        """Redirect after a change, to a page that shows the message ``done`` and its ``link``."""
+        if done:
+            query["done"] = self.clients.forms.keep(self.user.username, Message(done, link))
         return RedirectResponse(address(*parts, **query), status_code=303)
 
 

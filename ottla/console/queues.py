@@ -101,7 +101,6 @@ async def _queue_page(page: Page, name: str) -> Response:
         why_none=why_none,
         resent=pending.part(0, RESENT_MAX),
         pending=pending,
-        done=page.asked("done"),
     )
 
 

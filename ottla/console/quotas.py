@@ -61,8 +61,6 @@ async def quotas_page(page: Page) -> Response:
         rows=sorted(rows, key=lambda row: row[:2]),
         meanings=MEANINGS,
         kinds=KINDS,
-        done=page.asked("done"),
-        note=page.asked("note"),
     )
 
 
@@ -78,7 +76,8 @@ async def change_quota(page: Page) -> Response:
         with typed_by_user():
             value = quota_of(key, form.get("value", ""))
         note = await set_quotas(admin, entity, {key: value})
-    return page.go_to("quotas", done=f"{whose(entity)}: {key}", note=note or "")
+    done = f"{whose(entity)}: {key} was changed." + (f" Note: {note}." if note else "")
+    return page.go_to("quotas", done=done)
 
 
 def _entity(form: Mapping[str, str]) -> QuotaEntity:

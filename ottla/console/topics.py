@@ -172,7 +172,6 @@ async def topic_page(page: Page) -> Response:
         more_entries=[each for each in entries if not _is_common(each)],
         meaning=_meaning,
         own=ConfigSource.DYNAMIC_TOPIC_CONFIG,
-        done=page.asked("done"),
     )
 
 
@@ -256,4 +255,5 @@ async def change_topic(page: Page) -> Response:
         ):
             return await page.warn(f"Change {key} of {name}", warnings, form, "topics", name)
     await admin.alter_configs(changes)
-    return page.go_to("topics", name, done=f"{key} was changed.")
+    outcome = "was reset" if form.get("reset") else f"is now {change.value}"
+    return page.go_to("topics", name, done=f"{key} of {name} {outcome}.")

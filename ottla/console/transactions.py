@@ -53,7 +53,6 @@ async def transactions_page(page: Page) -> Response:
         hanging=[name for name, each in opened.items() if each.is_hanging(now)],
         find=page.asked("find"),
         wants_all=wants_all,
-        done=page.asked("aborted"),
     )
 
 
@@ -61,7 +60,7 @@ async def abort_transaction(page: Page) -> Response:
     """Abort the open transaction of a transactional id."""
     name = (await page.form()).get("id", "")
     await (await page.admin()).abort_transaction(name)
-    return page.go_to("transactions", aborted=name)
+    return page.go_to("transactions", done=f"The transaction of {name} was aborted.")
 
 
 async def _opened(

@@ -20,7 +20,7 @@ from tests.access.secured_broker import (
     USER,
     SecuredBroker,
 )
-from tests.console.browser import visit
+from tests.console.browser import hidden_fields, visit
 
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
           "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css",
@@ -43,6 +43,11 @@ def row(
         reply = await visit(
             broker.console, method, path, fields, authorization=broker.authorization
         )
+        if reply.status == 409:  # a question
+            confirmed = fields | hidden_fields(reply.text)
+            reply = await visit(
+                broker.console, method, path, confirmed, authorization=broker.authorization
+            )
         assert reply.status < 500, reply.text
         if shows:
             return (reply.status == 200 and shows in reply.text) or (method, reply.status) == (

@@ -52,7 +52,7 @@ def test_quorum_is_shown_and_a_setting_of_brokers_changed(page, cluster):
     cluster.brokers[2].kill()
     page.get_by_role("button", name="Reset").click()
     page.get_by_text("set for all brokers").wait_for(state="detached")
-    page.get_by_text("log.retention.ms was changed.").wait_for()
+    page.get_by_role("status").get_by_text("log.retention.ms of").wait_for()
     page.get_by_role("link", name="Brokers", exact=True).first.click()
     page.get_by_role("row", name="broker 2 not serving voter disconnected").wait_for()
 

@@ -28,7 +28,7 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
 
     page.get_by_label("retention.ms", exact=True).fill("3600000")
     page.keyboard.press("Enter")
-    page.get_by_text("retention.ms was changed.").wait_for()
+    page.get_by_role("status").get_by_text("retention.ms of").wait_for()
 
     page.get_by_label("Total partitions").fill("3")
     page.keyboard.press("Enter")

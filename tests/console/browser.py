@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import html
+import re
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -16,6 +18,14 @@ class Reply(NamedTuple):
 
 def basic(user: str, password: str) -> str:
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+def hidden_fields(page: str, containing: str = "") -> dict[str, str]:
+    """Return the hidden fields of the first form to post that has this text in its HTML."""
+    forms = re.findall(r'<form\b[^>]* method="post".*?</form>', page, re.DOTALL)
+    form = next(each for each in forms if containing in each)
+    fields = re.findall(r'<input type="hidden" name="([^"]*)" value="([^"]*)"', form)
+    return {html.unescape(name): html.unescape(value) for name, value in fields}
 
 
 def routes_of(application: Any) -> set[str]:

@@ -7,12 +7,13 @@ import html
 import itertools
 import re
 from http.client import HTTPConnection
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 from ottla.client import NewTopic, Producer
 from ottla.client.admin.logs import Logs
 from ottla.model.ids import TopicPartition
 from tests.access.secured_broker import SecuredBroker
-from tests.console.browser import visit
+from tests.console.browser import hidden_fields, visit
 
 _NUMBERS = itertools.count()
 
@@ -52,6 +53,15 @@ class Site(SecuredBroker):
 
     async def post(self, path, **form):
         return await visit(self.console, "POST", path, form)
+
+    async def confirm(self, path, question, **typed):
+        """Click the button of a page that asks for confirmation."""
+        return await self.post(path, **hidden_fields(question.text), **typed)
+
+    async def after(self, reply):
+        """Return the text of the page to which a change has redirected."""
+        target = urlsplit(reply.headers["location"])
+        return await self.text(unquote(target.path), **dict(parse_qsl(target.query)))
 
     async def text(self, path, **query):
         """Return a page as a reader sees it."""

@@ -16,6 +16,7 @@ import pytest
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.sandbox import OttlaBroker
+from tests.console.browser import hidden_fields
 from tests.integration.test_command_line import Shell
 from tests.polling import wait_until
 
@@ -44,6 +45,10 @@ class Browser:
     def post(self, path: str, **fields: str) -> Answer:
         form = urlencode(fields).encode()
         return self._open(urllib.request.Request(self.base + path, form, self.headers))
+
+    def confirm(self, path: str, question: Answer, **typed: str) -> Answer:
+        """Click the button of a page that asks for confirmation."""
+        return self.post(path, **hidden_fields(question.raw), **typed)
 
     def _open(self, request: urllib.request.Request) -> Answer:
         try:

@@ -1,7 +1,7 @@
 "use strict";
 // Refreshes the element with data-refresh while the page is visible: after that many milliseconds, or
-// later if the broker asks for it. Focus and scroll positions are kept. If a refresh fails, the page
-// says so and retries. Also shows times in the zone that the user chose.
+// later if the broker asks for it. Focus and scroll positions are kept. If a refresh fails or has to
+// wait, the page says so. Also shows times in the zone that the user chose. See forms.py for forms.
 const RESPONSE_TIMEOUT_MS = 60000;
 const FOCUSABLE = "a[href], button, summary";
 let pauses = [0, 0]; // the last two that the broker asked for, so that one slow response does not count
@@ -69,33 +69,87 @@ const load = async (address, id) => {
   return page;
 };
 
+// Back and a reload must neither send a form again nor repeat its message.
+const here = new URL("posted" in document.body.dataset ? document.referrer || document.querySelector(".brand").href : location.href);
+if (here.origin === location.origin && ("posted" in document.body.dataset || here.searchParams.has("done"))) {
+  here.searchParams.delete("done");
+  history.replaceState(null, "", here);
+}
+
+// On a page that Back has restored, a click is a new request, not the second half of a double click.
+addEventListener("pageshow", ({ persisted }) => {
+  if (persisted) for (const token of document.getElementsByName("once")) token.value += "+";
+});
+
+let pointer = null;
+document.addEventListener("pointermove", ({ clientX, clientY }) => { pointer = [clientX, clientY]; });
+document.documentElement.addEventListener("pointerleave", () => { pointer = null; });
+
+// What a click on an element, or within it, would open or send.
+const identity = (element) => [element, ...element.querySelectorAll("a[href], button, input[type=hidden]")]
+  .map((each) => each.href ?? (each.name === "once" ? "" : each.value ?? "")).join("\n").trim();
+const CONTROL = "a[href], form, details";
+const pointedAt = (part) => {
+  const element = pointer && document.elementFromPoint(...pointer);
+  if (!part.contains(element)) return "";
+  const row = element.closest("tr");
+  const target = element.closest(CONTROL) ?? row?.querySelector(CONTROL);
+  return target ? `${row?.cells[0].querySelector("a")?.href} ${identity(target)}` : "";
+};
+
+// Returns false, and changes nothing, if another row or control would be under the pointer.
 const replace = (part, fresh) => {
-  const focused = document.activeElement;
-  const identity = (each) => each.href ?? each.parentElement.outerHTML;
-  const alike = () => [...part.querySelectorAll(FOCUSABLE)].filter((each) => identity(each) === identity(focused));
+  const [focused, old, pointed, top] = [document.activeElement, [...part.childNodes], pointedAt(part), scrollY];
+  const nameOf = (each) => `${each.tagName} ${identity(each.closest(CONTROL) ?? each)}`;
+  const alike = () => [...part.querySelectorAll(FOCUSABLE)].filter((each) => nameOf(each) === nameOf(focused));
   const place = part.contains(focused) ? alike().indexOf(focused) : -1;
   const scrolled = [...part.querySelectorAll(".wide")].map((each) => each.scrollLeft);
-  part.replaceChildren(...fresh.childNodes);
-  part.querySelectorAll(".wide").forEach((each, index) => { each.scrollLeft = scrolled[index] ?? 0; });
+  const put = (nodes) => {
+    part.replaceChildren(...nodes);
+    part.querySelectorAll(".wide").forEach((each, index) => { each.scrollLeft = scrolled[index] ?? 0; });
+  };
+  put(fresh.childNodes);
+  const holdsStill = !pointed || pointedAt(part) === pointed;
+  if (!holdsStill) {
+    put(old);
+    scrollTo(scrollX, top);
+  }
   if (place >= 0) alike()[place]?.focus({ preventScroll: true });
+  return holdsStill;
+};
+
+const isEdited = (field) => {
+  if (field.options) return field.selectedIndex !== Math.max(0, [...field.options].findIndex((each) => each.defaultSelected));
+  return ["checkbox", "radio"].includes(field.type) ? field.checked !== field.defaultChecked : field.value !== field.defaultValue;
+};
+
+const whyPaused = (part) => {
+  const fields = [...part.querySelectorAll("input, textarea, select")];
+  if (fields.some((each) => each === document.activeElement || isEdited(each))) return "a form is being filled in";
+  if (part.querySelector("details[open]")) return "a section is expanded";
+  if (!getSelection().isCollapsed && getSelection().containsNode(part, true)) return "text is selected";
+  return part.querySelector(":active, .wide:focus") ? "the list is in use" : "";
 };
 
 const keepCurrent = async (part) => {
   const notice = document.getElementById("stale");
-  const isInUse = () => part.querySelector("details[open], :active, .wide:focus, input:focus") || !getSelection().isCollapsed;
   for (let loadedAt = new Date(); ;) {
     await pause(Number(part.dataset.refresh));
-    if (document.hidden || isInUse()) continue;
+    if (document.hidden) continue;
+    let [paused, failure] = [whyPaused(part), ""];
     try {
-      const page = await load(location.href, part.id);
-      if (!isInUse()) replace(part, page.getElementById(part.id));
-      loadedAt = new Date();
-      notice.hidden = true;
+      const page = paused ? null : await load(location.href, part.id);
+      paused ||= whyPaused(part);
+      if (!paused && !replace(part, page.getElementById(part.id))) paused = "the pointer is on a row that would move";
     } catch (error) {
-      notice.textContent = `Not updated since ${loadedAt.toLocaleTimeString()}. ${error.message}`;
-      notice.hidden = false;
+      failure = error.message;
     }
-    part.classList.toggle("stale", !notice.hidden);
+    const since = loadedAt.toLocaleTimeString([], isUtc ? { timeZone: "UTC" } : {});
+    notice.textContent = paused ? `Updates are paused while ${paused}. The last one was at ${since}.` : `Not updated since ${since}. ${failure}`;
+    notice.hidden = !paused && !failure;
+    notice.classList.toggle("warn", !failure);
+    part.classList.toggle("stale", Boolean(failure));
+    if (notice.hidden) loadedAt = new Date();
   }
 };
 
