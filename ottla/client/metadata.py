@@ -304,13 +304,15 @@ class MetadataCache:
             with suppress(OttlaError):  # who needs it finds out, and asks again
                 await self._refresh(timeout_ms=self._settings.request_timeout_ms)
 
-    async def topic(self, name: str, *, timeout_ms: float) -> TopicLeaders:
+    async def topic(
+        self, name: str, *, timeout_ms: float, unknown_wait_ms: float = UNKNOWN_TOPIC_WAIT_MS
+    ) -> TopicLeaders:
         """Return the partitions of a topic, asking and waiting for them if necessary.
 
         From then on the topic is part of every refresh.
 
         Raises:
-            UnknownTopicOrPartitionError: it does not exist.
+            UnknownTopicOrPartitionError: it has not existed for ``unknown_wait_ms``.
             OttlaError: what kept the answer away for ``timeout_ms``, or another refusal.
         """
         is_new = name not in self._topics
@@ -335,7 +337,9 @@ class MetadataCache:
             first_error = error
             delay_ms = backoff.next_delay_ms()
             waited_ms = self._connections.now_ms() - started_ms
-            if self._is_settled(error, waited_ms) or waited_ms + delay_ms >= timeout_ms:
+            is_unknown = isinstance(error, UnknownTopicOrPartitionError)
+            is_settled = waited_ms >= unknown_wait_ms if is_unknown else not error.retriable
+            if is_settled or waited_ms + delay_ms >= timeout_ms:
                 if is_new:
                     self._topics.discard(name)
                     self._to_create.discard(name)
@@ -356,12 +360,6 @@ class MetadataCache:
         if known is None:
             return MetadataError(f"the broker's metadata lacks topic {name!r}")
         return known.error
-
-    def _is_settled(self, error: OttlaError, waited_ms: float) -> bool:
-        """Whether waiting longer for a topic would not help."""
-        if isinstance(error, UnknownTopicOrPartitionError):
-            return waited_ms >= UNKNOWN_TOPIC_WAIT_MS
-        return not error.retriable
 
     async def _refresh(self, *, timeout_ms: float) -> None:
         """Take the first response of any broker; raise the last one's error if there is none."""

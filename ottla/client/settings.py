@@ -163,7 +163,7 @@ class UntypedConsumerOptions(SchemaOptions, total=False):
     strict_auto_commit: bool
     auto_commit_interval_ms: int
     max_poll_interval_ms: int
-    auto_offset_reset: Literal["latest", "earliest", "none"]
+    auto_offset_reset: Literal["latest", "earliest", "none"] | None
     isolation_level: Literal["read_uncommitted", "read_committed"]
     fetch_min_bytes: int
     fetch_max_bytes: int
@@ -562,17 +562,18 @@ class ConsumerSettings(SchemaSettings):
     listener must also give up their partitions within this time.
     """
 
-    auto_offset_reset: Literal["latest", "earliest", "none"] = "latest"
+    auto_offset_reset: Literal["latest", "earliest", "none"] | None = None
     """Where to start without a position, or when the position no longer exists: at the end of the
-    log (``latest``), at its start (``earliest``), or nowhere (``none`` raises an error). Existing
-    records are not skipped: if unread records were deleted, ``latest`` continues at the first
-    remaining one (see ``resume.at.log.start``), and partitions that are added while a topic is
-    consumed are read from their start.
+    log (``latest``), at its start (``earliest``), or nowhere (``none`` raises an error). ``None``:
+    ``earliest`` with a ``group_id``, otherwise ``latest``. If unread records were deleted,
+    ``latest`` continues at the first remaining one (see ``resume.at.log.start``). Topics and
+    partitions that are created while the consumer runs are read from their start.
     """
 
-    isolation_level: Literal["read_uncommitted", "read_committed"] = "read_uncommitted"
+    isolation_level: Literal["read_uncommitted", "read_committed"] = "read_committed"
     """``read_committed``: a transaction's records are returned once it is committed, and never if
     it is aborted. A partition is then read only up to its oldest open transaction.
+    ``read_uncommitted`` also returns the records of open and aborted transactions.
     """
 
     fetch_min_bytes: int = 1
@@ -633,12 +634,19 @@ class ConsumerSettings(SchemaSettings):
     dead_letter_topic: str | None = None
     """The topic that gets a copy of each record that cannot be deserialized, before the consumer
     continues. The copy has the [headers of a dead letter](queues.md#retries-and-dead-letters).
+    If the topic is missing, the consumer creates it, and its records never expire.
     """
 
-    allow_auto_create_topics: bool = True
-    """Whether a missing topic that the application names is created automatically. A topic that is
-    deleted while the consumer reads it is not recreated.
+    allow_auto_create_topics: bool = False
+    """Whether a missing topic that the application names is created automatically. ``False``: the
+    consumer logs the topic's name, and waits for it. A topic that is deleted while the consumer
+    reads it is never recreated.
     """
+
+    @property
+    def reset_policy(self) -> Literal["latest", "earliest", "none"]:
+        """``auto_offset_reset``, or its default: a group skips no record that waits for it."""
+        return self.auto_offset_reset or ("latest" if self.group_id is None else "earliest")
 
     @property
     def reads_committed(self) -> bool:
@@ -683,7 +691,7 @@ class ConsumerSettings(SchemaSettings):
         _check_member("group_assignor", self.group_assignor, (None, "uniform", "range"))
         _check_range("auto_commit_interval_ms", self.auto_commit_interval_ms, 1, DAY_MS)
         _check_range("max_poll_interval_ms", self.max_poll_interval_ms, 1, DAY_MS)
-        _check_member("auto_offset_reset", self.auto_offset_reset, ("latest", "earliest", "none"))
+        _check_member("auto_offset_reset", self.reset_policy, ("latest", "earliest", "none"))
         _check_member(
             "isolation_level", self.isolation_level, ("read_uncommitted", "read_committed")
         )

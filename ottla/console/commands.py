@@ -72,8 +72,6 @@ def consume_selection(
     else:
         options += ["--offset", f"-{newest}"]
     options += filters
-    if asked["committed"]:
-        options.append("--committed")
     options += registry_option(registry_url)
     if not is_offset(begin) or partition:
         return _consume(program, topic, options)

@@ -103,9 +103,10 @@ def add_appended(
 
 
 def to_fetch(
-    request: log_pb2.FetchRequest | log_pb2.FetchStreamRequest,
+    request: log_pb2.FetchRequest | log_pb2.FetchStreamRequest, *, is_structured: bool = False
 ) -> list[PartitionToFetch]:
-    """Take the partitions of a fetch request."""
+    """Take the partitions of a fetch request, whose response has records or else batches."""
+    read_committed = request.read_committed if request.HasField("read_committed") else is_structured
     # A stream keeps the rack with each partition. No broker has a longer one, so it matches none.
     rack = request.rack[: TEXT_CHARACTERS_MAX + 1]
     return [
@@ -118,7 +119,7 @@ def to_fetch(
             else None,
             requested.from_follower,
             rack,
-            read_committed=request.read_committed,
+            read_committed=read_committed,
             without_aborted=True,
         )
         for requested in request.partitions

@@ -63,19 +63,23 @@ async def serve_fetch_stream(
         )
     )
     try:
-        _steer(stream, first)
-        await _serve(stream, context, end, _write(stream, context, reservation, first, decoding))
+        _steer(stream, first, is_structured=first.structured)
+        read = _read(stream, context, is_structured=first.structured)
+        await _serve(stream, end, read, _write(stream, context, reservation, first, decoding))
     finally:
         stream.close()
 
 
 async def _serve(
-    stream: FetchStream, context: FetchContext, end: StreamEnd, write: Coroutine[None, None, None]
+    stream: FetchStream,
+    end: StreamEnd,
+    read: Coroutine[None, None, None],
+    write: Coroutine[None, None, None],
 ) -> None:
     """Read and write until the writer is done, a side fails, the broker stops or the call ends."""
     writer = start_scheduled(write, Work.READ)
     others = [
-        start_scheduled(_read(stream, context), Work.READ),
+        start_scheduled(read, Work.READ),
         asyncio.create_task(_refuse_when_closing(end)),
     ]
     for task in others:
@@ -102,9 +106,9 @@ def _stop_if_failed(
     writer.get_loop().call_later(WRITE_ENDS_MS / 1000, writer.cancel)
 
 
-async def _read(stream: FetchStream, context: FetchContext) -> None:
+async def _read(stream: FetchStream, context: FetchContext, *, is_structured: bool) -> None:
     while (message := await next_request(context)) is not None:
-        _steer(stream, message)
+        _steer(stream, message, is_structured=is_structured)
     stream.end_of_credit()
 
 
@@ -170,12 +174,14 @@ async def _refuse_when_closing(end: StreamEnd) -> None:
     raise end.refusal()
 
 
-def _steer(stream: FetchStream, message: log_pb2.FetchStreamRequest) -> None:
+def _steer(
+    stream: FetchStream, message: log_pb2.FetchStreamRequest, *, is_structured: bool
+) -> None:
     if message.remove:
         stream.remove(
             [TopicPartition(requested.topic, requested.partition) for requested in message.remove]
         )
     if message.partitions:
-        stream.add(convert.to_fetch(message))
+        stream.add(convert.to_fetch(message, is_structured=is_structured))
     if message.credit_bytes:
         stream.grant(message.credit_bytes)

@@ -196,7 +196,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
         self, request: log_pb2.FetchRequest, call: Call, reservation: Reservation
     ) -> log_pb2.FetchResponse | bytes:
         results = await self._services.fetch.fetch(
-            convert.to_fetch(request),
+            convert.to_fetch(request, is_structured=request.structured),
             FetchLimits(
                 max_wait_ms=request.max_wait_ms,
                 min_bytes=request.min_bytes,

@@ -147,7 +147,7 @@ def test_hanging_transaction_is_aborted(user, address):
             assert "discards its records" in advice.remedy
             advice.follow()
 
-    assert user.run("consume", "payments", "--from-beginning", "--committed") == "committed\n"
+    assert user.run("consume", "payments", "--from-beginning") == "committed\n"
 
 
 def work_off(address, queue, handler=lambda *_: None):

@@ -8,7 +8,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
-from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.client.blocking import Admin, Consumer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -145,24 +145,6 @@ def test_file_with_a_future_timestamp_is_rejected_whole(user, address, tmp_path)
 
     assert "line 3 has a timestamp" in printed
     assert "nothing was sent" in printed
-
-
-@pytest.mark.parametrize("options", [(), ("--max", "1")])
-def test_aborted_transaction_is_pointed_out(user, address, options):
-    topic = f"aborted{len(options)}"
-    consume = ("consume", topic, "--from-beginning", *options)
-    with Producer(address, transactional_id=topic) as producer:
-        with producer.transaction():
-            producer.send(topic, b"kept")
-        assert user.run(*consume) == "kept\n"
-        producer.begin_transaction()
-        producer.send_and_wait(topic, b"aborted")
-        producer.abort_transaction()
-        with producer.transaction():  # waits for the marker
-            producer.send(topic, b"last")
-
-    assert "--committed skips them" in user.run(*consume)
-    assert "aborted" not in user.run(*consume, "--committed")
 
 
 def test_stopped_static_member_is_removed(user, address):

@@ -125,7 +125,7 @@ def test_interrupted_copy_is_completed_by_a_repeat(user):
 
     user.copy()
 
-    options = ("--from-beginning", "--committed", "--format", "%k")
+    options = ("--from-beginning", "--format", "%k")
     assert sorted(map(int, user.ottla("consume", user.new, *options).split())) == [*range(count)]
 
 

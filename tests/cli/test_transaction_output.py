@@ -96,20 +96,22 @@ def test_aborted_transaction_fences_its_producer(connection, producer, served, c
         producer.commit_transaction()
 
 
-def test_consume_leaves_out_what_is_not_committed(connection, producer, capfdbinary):
-    for committed in (False, True):
-        reading = Reading(
-            topic="web",
-            partition=None,
-            start=Beginning(),
-            follow=False,
-            records_max=None,
-            write=values_writer,
-            committed=committed,
-        )
-        run_reading(reading, connection)
+@pytest.mark.parametrize(("options", "output"), [({}, b""), ({"read_uncommitted": True}, b"x\n")])
+def test_consume_prints_an_open_transaction_only_on_request(
+    connection, producer, capfdbinary, options, output
+):
+    reading = Reading(
+        topic="web",
+        partition=None,
+        start=Beginning(),
+        follow=False,
+        records_max=None,
+        write=values_writer,
+        **options,
+    )
+    run_reading(reading, connection)
 
-        assert capfdbinary.readouterr().out == (b"" if committed else b"x\n")
+    assert capfdbinary.readouterr().out == output
 
 
 def test_unknown_id_is_an_error(connection):

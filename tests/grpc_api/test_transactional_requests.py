@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ottla.cluster.api.services import WritingTransaction
 from ottla.grpc_api import convert
 from ottla.model.errors import InvalidRecordError
@@ -36,3 +38,17 @@ def test_reader_of_committed_records_is_spared_those_of_aborted_transactions() -
 
     assert requested.read_committed
     assert requested.without_aborted
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_structured", "expected"),
+    [({}, True, True), ({"read_committed": False}, True, False), ({}, False, False)],
+)
+def test_records_are_committed_ones_by_default_and_batches_are_the_stored_log(
+    fields: dict[str, bool], *, is_structured: bool, expected: bool
+) -> None:
+    request = log_pb2.FetchRequest(partitions=[log_pb2.FetchPartition(topic="web")], **fields)
+
+    (requested,) = convert.to_fetch(request, is_structured=is_structured)
+
+    assert requested.read_committed is expected

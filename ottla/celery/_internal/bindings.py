@@ -82,7 +82,6 @@ class Bindings:
         async with Consumer(
             bootstrap_servers=self._settings.bootstrap_servers,
             auto_offset_reset="earliest",
-            allow_auto_create_topics=False,
             **connection_options(self._settings),
         ) as consumer:
             # From the start, because compaction may have removed tombstones since the last time.

@@ -42,7 +42,6 @@ async def follow(
             partition = await operations.topics.shared(stream)
             async with Consumer(
                 bootstrap_servers=settings.bootstrap_servers,
-                allow_auto_create_topics=False,
                 **connection_options(settings),
             ) as consumer:
                 consumer.assign([partition])

@@ -63,9 +63,9 @@ from ottla.record.filters import RecordFilter
     help="Print each record as JSON, in the format that 'produce --json' reads.",
 )
 @click.option(
-    "--committed",
+    "--read-uncommitted",
     is_flag=True,
-    help="Skip records of open and aborted transactions (read_committed).",
+    help="Also print the records of open and aborted transactions.",
 )
 @click.option("--key", metavar="TEXT", default="", help="Print only records with this key.")
 @click.option(
@@ -119,7 +119,7 @@ def consume(
     template: Template | None,
     is_raw: bool,
     as_json: bool,
-    committed: bool,
+    read_uncommitted: bool,
     key: str,
     containing: str,
     header: str,
@@ -138,10 +138,10 @@ def consume(
     order within a partition, but not across partitions. Records with a schema are printed as JSON.
     If some partitions stay unavailable for 30 s, it prints the others, and exits with status 1.
 
-    With --group, it resumes at the committed offsets and runs until Ctrl-C or --max;
-    --from-beginning applies to partitions without a commit. It commits each partition up to the
-    last printed record, which includes earlier records that a filter skipped. It cannot tell how
-    much the reader of a pipe has processed, so use --max instead of 'head'.
+    With --group, it resumes at the committed offsets, or at the beginning if there are none, and
+    runs until Ctrl-C or --max. It commits each partition up to the last printed record, which
+    includes earlier records that a filter skipped. It cannot tell how much the reader of a pipe has
+    processed, so use --max instead of 'head'.
     """
     starts = _starts(Beginning() if from_beginning else None, offset, from_timestamp)
     _check_place(starts, offset, partition, group)
@@ -159,7 +159,7 @@ def consume(
         write=json_writer if as_json else template or values_writer,
         prints_decoded=not is_raw and (template is None or template.needs_decoding),
         registry_url=schema_registry,
-        committed=committed,
+        read_uncommitted=read_uncommitted,
         rack=rack,
         group=group,
         wanted=RecordFilter(

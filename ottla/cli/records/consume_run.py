@@ -1,6 +1,6 @@
 """Runs ``ottla consume``: copies records from a starting point to standard output.
 
-The end is each partition's high watermark when the command started, so that it ends even if
+The end is each partition's end when the command started, so that it ends even if
 producers write faster than it reads. Partitions that have reached it are paused.
 
 A partition whose leader is unavailable starts later, so that it does not hold up the others. If it
@@ -14,10 +14,10 @@ import asyncio
 import select
 import sys
 import time
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
-from typing import Final, Literal, assert_never
+from typing import Final, assert_never
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint
 from ottla.cli.client_loop import run_client
@@ -37,6 +37,7 @@ from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import has_frames
+from ottla.client.settings import ConsumerOptions
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
@@ -81,12 +82,12 @@ class Reading:
     prints_decoded: bool = False
     registry_url: str | None = None
     """``None``: the cluster's schema registry."""
-    committed: bool = False
-    """Leave out transactions that are not committed."""
+    read_uncommitted: bool = False
+    """Include the records of open and aborted transactions."""
     rack: str | None = None
     """The rack of this client."""
     group: str | None = None
-    """Read as a member of it, from where it has committed on; ``start`` counts where it has not."""
+    """Read as a member of it, from its committed offsets on."""
     wanted: RecordFilter = field(default_factory=RecordFilter)
     """Only matching records are printed."""
     start_within_s: float = 30.0
@@ -109,36 +110,29 @@ class _Reader:
         self._unavailable = UnavailablePartitions()
         self._watching: asyncio.Task[None] | None = None
         self._printed = PrintedRecords(_is_reader_gone)
-        self._looks_for_aborts = not reading.committed
 
     async def run(self, connection: Connection) -> int:
         reading, wanted = self._reading, self._reading.wanted
         if reading.prints_decoded or wanted.key or wanted.text or wanted.field:
             self._decoding = Decoding(connection, reading.registry_url)
         topics = (reading.topic,) if reading.partition is None and reading.group is None else ()
-        # Records that retention takes away while we read are gone; what is left is read on.
-        reset: Literal["latest", "earliest"] = (
-            "latest" if isinstance(reading.start, End) else "earliest"
-        )
+        options: ConsumerOptions = {"client_rack": reading.rack, "group_id": reading.group}
+        if not isinstance(reading.start, End):
+            options["auto_offset_reset"] = "earliest"
+        if reading.read_uncommitted:
+            options["isolation_level"] = "read_uncommitted"
         consumer = Consumer(
-            *topics,
-            bootstrap_servers=connection.servers,
-            auto_offset_reset=reset,
-            allow_auto_create_topics=False,
-            isolation_level="read_committed" if reading.committed else "read_uncommitted",
-            client_rack=reading.rack,
-            group_id=reading.group,
-            **connection.options(),
+            *topics, bootstrap_servers=connection.servers, **options, **connection.options()
         )
         if reading.group is not None:
             consumer.delivered_records = self._printed
             consumer.subscribe(reading.topic, listener=_Membership(reading.group))
         async with consumer:
+            await _check_partition(consumer, reading.topic, reading.partition or 0)
             if reading.group is not None:
                 await self._copy_as_member(consumer)
                 return 0
             if reading.partition is not None:
-                await _check_partition(consumer, reading.topic, reading.partition)
                 consumer.assign([TopicPartition(reading.topic, reading.partition)])
             self._unstarted = consumer.assignment()
             if not isinstance(reading.start, End):
@@ -238,7 +232,7 @@ class _Reader:
         reading = self._reading
         async with Admin(connection.servers, **connection.options()) as admin:
             logs = await Logs.of(admin, [reading.topic], retry_s=CHANGE_RETRY_S)
-            starts = await logs.last_records(bounds, count, with_aborted=not reading.committed)
+            starts = await logs.last_records(bounds, count, with_aborted=reading.read_uncommitted)
         logs.check()
         return starts
 
@@ -264,16 +258,6 @@ class _Reader:
                 raise BrokenPipeError
             for partition in taken or tuple(self._ends):
                 await self._stop_at_end(consumer, partition)
-            self._note_aborts(consumer, taken or consumer.assignment())
-        self._note_aborts(consumer, consumer.assignment())
-
-    def _note_aborts(self, consumer: Consumer, partitions: Iterable[TopicPartition]) -> None:
-        if self._looks_for_aborts and consumer._has_abort_marker(partitions):  # noqa: SLF001
-            self._looks_for_aborts = False
-            say(
-                f"Note: topic {self._reading.topic} has an aborted transaction, and the output may "
-                "include its records; --committed skips them."
-            )
 
     async def _pieces(
         self, partition: TopicPartition, fetched: list[ConsumerRecord]

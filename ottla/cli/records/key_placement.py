@@ -53,7 +53,6 @@ async def _sample(
     async with Consumer(
         bootstrap_servers=connection.servers,
         auto_offset_reset="earliest",
-        allow_auto_create_topics=False,
         **connection.options(),
     ) as consumer:
         every = [TopicPartition(topic, number) for number in range(partitions)]

@@ -172,9 +172,10 @@ class Consumer(Generic[Key, Value]):
         A group member has joined its group when this returns, and gets its partitions slightly
         later. For a partition without a committed offset, "latest" is the end at *that* time.
 
+        A topic that does not exist is logged, and is read from its start once it is created.
+
         Raises:
             NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
-            UnknownTopicOrPartitionError: a topic does not exist.
             AccessDeniedError: a broker rejected this client's credentials.
             ClientClosedError: the consumer was stopped; create a new one.
             GroupIdNotFoundError: the group has classic members, and cannot be converted.
@@ -205,7 +206,7 @@ class Consumer(Generic[Key, Value]):
 
     async def _find_ends(self, session: ConsumerSession) -> None:
         """Wait for the positions if these are the ends; reading reports what keeps them unknown."""
-        if self._settings.auto_offset_reset == "latest":
+        if self._settings.reset_policy == "latest":
             fetcher = session.fetcher
             timeout_ms = min(self._settings.request_timeout_ms, _ENDS_WAIT_MS)
             with suppress(TimeoutError):
@@ -620,7 +621,7 @@ class Consumer(Generic[Key, Value]):
         committed = await stable_offsets(
             self._session.coordinator_for("fetch committed offsets"),
             [reader.topic_partition for reader in readers],
-            reset_policy=self._settings.auto_offset_reset,
+            reset_policy=self._settings.reset_policy,
         )
         found: dict[TopicPartition, int | None] = {}
         for reader in readers:
@@ -667,11 +668,6 @@ class Consumer(Generic[Key, Value]):
     def highwater(self, partition: TopicPartition) -> int | None:
         """Return the partition's high watermark as last received, or ``None``."""
         return self._reader(partition).high_watermark
-
-    def _has_abort_marker(self, partitions: Iterable[TopicPartition]) -> bool:
-        """Return whether one of these partitions has shown an aborted transaction."""
-        readers = self._usable().readers
-        return any(readers[each].has_abort_marker() for each in partitions if each in readers)
 
     async def _try_end_offsets(
         self, partitions: Iterable[TopicPartition], *, timeout_ms: float

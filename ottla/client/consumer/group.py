@@ -497,7 +497,7 @@ class GroupSession:
         while True:
             try:
                 return await stable_offsets(
-                    self._coordinator, partitions, reset_policy=self._settings.auto_offset_reset
+                    self._coordinator, partitions, reset_policy=self._settings.reset_policy
                 )
             except OttlaError as error:
                 if not error.retriable:

@@ -28,7 +28,7 @@ from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError, NoOffsetErro
 from ottla.client.metadata import MetadataCache, patience_ms
 from ottla.client.offset_lookup import EARLIEST, LATEST, EndOfEpoch, OffsetFound, OffsetLookup
 from ottla.client.settings import ConsumerSettings
-from ottla.model.errors import OffsetOutOfRangeError, OttlaError
+from ottla.model.errors import OffsetOutOfRangeError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 
 _log = logging.getLogger(__name__)
@@ -169,6 +169,10 @@ class PositionFinder:
                 self._settle(reader, earliest[partition], latest[partition])
 
     def _failed(self, reader: PartitionReader, error: OttlaError) -> None:
+        is_missing = isinstance(error, UnknownTopicOrPartitionError)
+        if is_missing and reader.fetch_offset is None and self._settings.reset_policy == "latest":
+            # Whatever it will have was sent after the consumer began to read.
+            self._begin.setdefault(reader.topic_partition, EARLIEST)
         if isinstance(error, ACCESS_REFUSALS):
             self._report(reader, error)
         elif not error.retriable:
@@ -196,7 +200,7 @@ class PositionFinder:
             offset=offset,
             divergent_offset=0,
         )
-        if self._settings.auto_offset_reset == "none":
+        if self._settings.reset_policy == "none":
             reader.block(lost)
         else:
             _jump(reader, 0, lost)
@@ -215,7 +219,7 @@ class PositionFinder:
                 offset=offset,
                 divergent_offset=end_offset,
             )
-            if self._settings.auto_offset_reset == "none":
+            if self._settings.reset_policy == "none":
                 reader.block(lost)
                 return True
             _jump(reader, end_offset, lost)
@@ -246,13 +250,13 @@ class PositionFinder:
             self._done(reader)
             return
         begin = self._begin.get(reader.topic_partition)
-        if begin is None and self._settings.auto_offset_reset == "none":
+        if begin is None and self._settings.reset_policy == "none":
             reader.block(lost or _nowhere_to_go(reader, earliest.offset, latest.offset))
             self._done(reader)
             return
         if begin is None:
             is_overtaken = lost is None and offset is not None and offset < earliest.offset
-            begins_early = is_overtaken or self._settings.auto_offset_reset == "earliest"
+            begins_early = is_overtaken or self._settings.reset_policy == "earliest"
             begin = EARLIEST if begins_early else LATEST
         chosen = earliest.offset if begin == EARLIEST else latest.offset
         if offset is None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Iterable
 
 from ottla.client.connections import Connections
@@ -16,12 +17,14 @@ from ottla.client.consumer.traced_fetcher import TracedFetcher
 from ottla.client.consumer.undecodable import UndecodableRecords
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ClientClosedError
-from ottla.client.metadata import MetadataCache
+from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS, MetadataCache
 from ottla.client.offset_lookup import EARLIEST, OffsetLookup
 from ottla.client.settings import ConsumerSettings
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.futures import may_go_unretrieved
+
+_log = logging.getLogger(__name__)
 
 
 class ConsumerSession:
@@ -36,6 +39,8 @@ class ConsumerSession:
         self._settings = settings
         self._handed = handed
         self._topics: tuple[str, ...] = ()
+        self._missing: set[str] = set()
+        """The topics that were reported as missing, and still are."""
         self._is_started = False
         self._connections = Connections(settings, is_lasting=True)
         self.metadata = MetadataCache(self._connections, settings, on_update=self._metadata_updated)
@@ -63,9 +68,7 @@ class ConsumerSession:
         """Read all of some topics."""
         await self.metadata.connect()
         self._topics = topics
-        self.allow_creation(topics)
-        for topic in topics:
-            await self.metadata.topic(topic, timeout_ms=self._settings.request_timeout_ms)
+        await self._look_up(topics)
         self._add_partitions(begin=None)
         self._run()
 
@@ -74,12 +77,28 @@ class ConsumerSession:
     ) -> None:
         """Read what the group's coordinator assigns; without a subscription, what is assigned."""
         await self.metadata.connect()
-        self.allow_creation(subscription.topics)
-        for topic in subscription.topics:
-            await self.metadata.topic(topic, timeout_ms=self._settings.request_timeout_ms)
+        await self._look_up(subscription.topics)
         self._run()
         if subscription != Subscription():
             await self._join(subscription, listener).start()
+
+    async def _look_up(self, topics: tuple[str, ...]) -> None:
+        """Get the partitions of the topics that exist, and watch for the others."""
+        self.allow_creation(topics)
+        wait_ms = UNKNOWN_TOPIC_WAIT_MS if self._settings.allow_auto_create_topics else 0
+        for topic in topics:
+            try:
+                await self.metadata.topic(
+                    topic, timeout_ms=self._settings.request_timeout_ms, unknown_wait_ms=wait_ms
+                )
+            except UnknownTopicOrPartitionError:
+                self.metadata.want([topic])
+                self._report_missing(topic)
+
+    def _report_missing(self, topic: str) -> None:
+        if topic not in self._missing:
+            self._missing.add(topic)
+            _log.warning("topic %r does not exist; waiting until it is created", topic)
 
     def subscribe(self, subscription: Subscription, listener: RebalanceListener | None) -> None:
         """Subscribe to something else, or for the first time.
@@ -210,6 +229,18 @@ class ConsumerSession:
             # Whatever is in a partition that is new was sent after we began to read its topic.
             self._add_partitions(begin=EARLIEST)
             self.fetcher.metadata_updated()
+            if not self._settings.allow_auto_create_topics:
+                self._note_missing_topics()
+
+    def _note_missing_topics(self) -> None:
+        missing = {
+            topic
+            for topic, leaders in self.metadata.snapshot.topics.items()
+            if isinstance(leaders.error, UnknownTopicOrPartitionError)
+        }
+        self._missing &= missing
+        for topic in sorted(missing):
+            self._report_missing(topic)
 
     def _add_partitions(self, *, begin: int | None) -> None:
         for topic in self._topics:

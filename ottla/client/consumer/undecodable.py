@@ -17,6 +17,7 @@ from ottla.client.settings import ConsumerSettings, connection_options
 from ottla.model import dead_letters
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.model.queues import DEAD_LETTER_DEFAULTS
 
 if TYPE_CHECKING:
     from ottla.client.producer.producer import Producer
@@ -76,24 +77,35 @@ class UndecodableRecords:
             (dead_letters.GROUP, (self._settings.group_id or "").encode()),
             (dead_letters.MESSAGE, cause.encode(errors="replace")),
         ]
-        producer = await self._started_producer()
+        producer = await self._started_producer(topic)
         try:
             await producer.send_and_wait(topic, record.value, key=record.key, headers=headers)
         except OttlaError:
             await self.stop()  # it may have failed permanently
             raise
 
-    async def _started_producer(self) -> Producer:
+    async def _started_producer(self, topic: str) -> Producer:
         from ottla.client.producer.producer import Producer  # noqa: PLC0415 -- rarely needed
 
         if self._producer is None:
+            await self._create_topic(topic)
             self._producer = Producer(
                 self._settings.bootstrap_servers,
                 buffer_memory=REQUEST_BYTES_MAX,
                 delivery_timeout_ms=2 * self._settings.request_timeout_ms,
                 linger_ms=0,
-                allow_auto_create_topics=self._settings.allow_auto_create_topics,
+                allow_auto_create_topics=False,
                 **connection_options(self._settings),
             )
         await self._producer.start()
         return self._producer
+
+    async def _create_topic(self, name: str) -> None:
+        """Create the dead-letter topic if it is missing, with the settings of a queue's."""
+        from ottla.client.admin.admin import Admin  # noqa: PLC0415 -- rarely needed
+        from ottla.client.admin.topic_creation import ensure_topic  # noqa: PLC0415
+        from ottla.client.admin.values import NewTopic  # noqa: PLC0415
+
+        settings = self._settings
+        async with Admin(settings.bootstrap_servers, **connection_options(settings)) as admin:
+            await ensure_topic(admin, NewTopic(name, 1, 0, DEAD_LETTER_DEFAULTS), may_create=True)

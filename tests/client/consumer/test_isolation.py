@@ -23,7 +23,7 @@ async def values(consumer: Consumer, *, timeout_ms: float) -> list[bytes | None]
 
 async def test_records_come_when_their_transaction_is_committed(cluster: FakeCluster) -> None:
     writer = Producer(cluster.bootstrap, transactional_id="bank")
-    async with writer, reader(cluster, isolation_level="read_committed") as consumer:
+    async with writer, reader(cluster) as consumer:
         await writer.begin_transaction()
         await writer.send_and_wait("web", b"x")
         assert await values(consumer, timeout_ms=50) == []
@@ -34,7 +34,7 @@ async def test_records_come_when_their_transaction_is_committed(cluster: FakeClu
 
 async def test_records_of_aborted_transactions_are_left_out(cluster: FakeCluster) -> None:
     writer = Producer(cluster.bootstrap, transactional_id="bank")
-    async with writer, reader(cluster, isolation_level="read_committed") as consumer:
+    async with writer, reader(cluster) as consumer:
         await writer.begin_transaction()
         await writer.send_and_wait("web", b"never")
         await writer.abort_transaction()
@@ -46,7 +46,7 @@ async def test_records_of_aborted_transactions_are_left_out(cluster: FakeCluster
 
 async def test_reader_of_everything_does_not_wait_for_transactions(cluster: FakeCluster) -> None:
     writer = Producer(cluster.bootstrap, transactional_id="bank")
-    async with writer, reader(cluster) as consumer:
+    async with writer, reader(cluster, isolation_level="read_uncommitted") as consumer:
         await writer.begin_transaction()
         await writer.send_and_wait("web", b"x")
 
@@ -55,7 +55,7 @@ async def test_reader_of_everything_does_not_wait_for_transactions(cluster: Fake
 
 async def test_end_is_where_the_oldest_open_transaction_begins(cluster: FakeCluster) -> None:
     writer = Producer(cluster.bootstrap, transactional_id="bank")
-    async with writer, reader(cluster, isolation_level="read_committed") as consumer:
+    async with writer, reader(cluster) as consumer:
         async with writer.transaction():
             await writer.send("web", b"x")
         await writer.begin_transaction()

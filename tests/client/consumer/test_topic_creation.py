@@ -1,13 +1,15 @@
-"""A consumer creates only missing topics that the application names, and never a deleted one."""
+"""A consumer waits for a missing topic. On request it creates one, but never a deleted one."""
 
 import asyncio
 
 import pytest
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.queue_creation import own_configs
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.errors import LogTruncatedError
 from ottla.client.producer.producer import Producer
+from ottla.model.administration import ConfigResource
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from tests.grpc_api.running_broker import RunningBroker
@@ -32,7 +34,9 @@ async def topics(address):
 async def test_deleted_topic_stays_deleted(address, how):
     group_id = "mine" if how in {"subscribed", "matched"} else None
     named = ["web"] if how in {"named", "subscribed"} else []
-    consumer = Consumer(*named, bootstrap_servers=address, group_id=group_id)
+    consumer = Consumer(
+        *named, bootstrap_servers=address, group_id=group_id, allow_auto_create_topics=True
+    )
     async with consumer, Admin(address) as admin:
         if how == "assigned":
             consumer.assign([TopicPartition("web", 0)])
@@ -84,7 +88,8 @@ async def test_topic_that_is_created_again_is_an_error_without_a_reset_policy(ad
 
 
 async def test_topic_that_is_created_again_during_a_pause_is_read_from_its_start(address):
-    async with asyncio.timeout(30), Consumer(bootstrap_servers=address) as consumer:
+    consumer = Consumer(bootstrap_servers=address, allow_auto_create_topics=True)
+    async with asyncio.timeout(30), consumer:
         await write(address, b"old")
         consumer.assign([web := TopicPartition("web", 0)])
         consumer.seek(web, 0)
@@ -100,9 +105,52 @@ async def test_topic_that_is_created_again_during_a_pause_is_read_from_its_start
         assert (await consumer.getone()).value == b"first"
 
 
-@pytest.mark.slow
-async def test_nothing_is_created_if_the_setting_forbids_it(address):
-    with pytest.raises(UnknownTopicOrPartitionError):
-        await Consumer("web", bootstrap_servers=address, allow_auto_create_topics=False).start()
+async def start_reading(address, how, **options):
+    group_id = "mine" if how in {"member", "subscribed"} else None
+    named = ["web"] if how in {"named", "member"} else []
+    consumer = Consumer(*named, bootstrap_servers=address, group_id=group_id, **options)
+    await consumer.start()
+    if how == "subscribed":
+        consumer.subscribe("web")
+    if how == "assigned":
+        consumer.assign([TopicPartition("web", 0)])
+    return consumer
 
+
+@pytest.mark.parametrize("how", ["named", "member", "subscribed", "assigned"])
+async def test_missing_topic_is_logged_once_and_not_created(address, how, caplog):
+    async with await start_reading(address, how) as consumer:
+        await until(lambda: caplog.text.count("topic 'web' does not exist"))
+        assert await consumer.getmany(timeout_ms=100) == {}
+
+    assert caplog.text.count("topic 'web' does not exist") == 1
     assert await topics(address) == []
+
+
+@pytest.mark.parametrize("how", ["named", "member", "subscribed", "assigned"])
+async def test_topic_that_is_created_later_is_read_from_its_start(address, how, caplog):
+    reading = start_reading(address, how, auto_offset_reset="latest")
+    async with asyncio.timeout(30), await reading as consumer:
+        await until(lambda: "topic 'web' does not exist" in caplog.text)
+        assert await consumer.getmany(timeout_ms=100) == {}
+        await write(address, b"first", b"second")
+
+        assert (await consumer.getone()).value == b"first"
+
+
+async def test_group_without_offsets_reads_the_records_that_wait(address):
+    await write(address, b"first", b"second")
+
+    async with asyncio.timeout(30), await start_reading(address, "member") as consumer:
+        assert (await consumer.getone()).value == b"first"
+
+
+async def test_dead_letter_topic_is_created_without_retention(address):
+    await write(address, b"bad", 1)
+    options = {"value_type": int, "dead_letter_topic": "aside"}
+    async with asyncio.timeout(30), await start_reading(address, "member", **options) as consumer:
+        await consumer.getone()
+
+    async with Admin(address) as admin:
+        configs = await own_configs(admin, ConfigResource.topic("aside"))
+    assert (configs["retention.ms"], configs["retention.bytes"]) == ("-1", "-1")
