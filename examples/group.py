@@ -39,7 +39,7 @@ class Says(RebalanceListener):
 
 async def work(name: str, bootstrap: str, seen: set[bytes], *, says: Says, leave_after: int) -> int:
     """Take orders until all were seen, or so many by this member; return how many it took."""
-    consumer = Consumer(bootstrap_servers=bootstrap, group_id=GROUP, auto_offset_reset="earliest")
+    consumer = Consumer(bootstrap_servers=bootstrap, group_id=GROUP)
     consumer.subscribe(TOPIC, listener=says)
     taken = 0
     async with consumer:

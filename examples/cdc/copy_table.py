@@ -24,7 +24,6 @@ async def follow(topic: str, bootstrap: str | None = None) -> AsyncIterator[tupl
         topic,
         bootstrap_servers=bootstrap,
         auto_offset_reset="earliest",
-        isolation_level="read_committed",  # skip the records of aborted transactions
     ) as consumer:
         async for record in consumer:
             assert record.key is not None, "Debezium gives each row its primary key"

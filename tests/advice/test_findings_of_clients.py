@@ -99,6 +99,7 @@ def test_group_that_commits_nothing_is_shown_and_commits(user, address):
 
 
 def test_idle_member_is_shown_and_stopped(user, address):
+    user.run("topic", "create", "narrow", "--partitions", "1")
     with (
         Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
         Consumer("narrow", bootstrap_servers=address, group_id="crowd") as second,

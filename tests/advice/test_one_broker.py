@@ -148,6 +148,7 @@ def test_file_with_a_future_timestamp_is_rejected_whole(user, address, tmp_path)
 
 
 def test_stopped_static_member_is_removed(user, address):
+    user.run("topic", "create", "jobs")
     with Consumer(
         "jobs", bootstrap_servers=address, group_id="my jobs", group_instance_id="a"
     ) as one:
@@ -165,6 +166,7 @@ def test_stopped_static_member_is_removed(user, address):
 
 
 def test_denied_access_is_allowed(user, address):
+    user.run("topic", "create", "private")
     with Consumer("private", bootstrap_servers=address, group_id="team") as consumer:
         eventually(consumer.assignment)
         noted = user.run("acl", "add", "bob", "read", "--topic", "private")

@@ -20,7 +20,9 @@ _JOB_S: Final = 1.0
 class _Member(RebalanceListener):
     def __init__(self, target: Target, tally: Tally) -> None:
         self.is_assigned = asyncio.Event()
-        self._consumer = Consumer(**target.ottla(), group_id=uuid.uuid4().hex)
+        self._consumer = Consumer(
+            **target.ottla(), group_id=uuid.uuid4().hex, auto_offset_reset="latest"
+        )
         self._tally = tally
         self._has_lost = False
 

@@ -107,7 +107,6 @@ class Reader:
             "views-per-minute",
             bootstrap_servers=bootstrap,
             auto_offset_reset="earliest",
-            isolation_level="read_committed",  # what a killed instance left open does not count
         ) as consumer:
             async for record in consumer:
                 count = json.loads(record.value)

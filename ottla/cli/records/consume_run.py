@@ -17,7 +17,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
-from typing import Final, assert_never
+from typing import Any, Final, assert_never
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint
 from ottla.cli.client_loop import run_client
@@ -37,7 +37,6 @@ from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import has_frames
-from ottla.client.settings import ConsumerOptions
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
@@ -116,7 +115,7 @@ class _Reader:
         if reading.prints_decoded or wanted.key or wanted.text or wanted.field:
             self._decoding = Decoding(connection, reading.registry_url)
         topics = (reading.topic,) if reading.partition is None and reading.group is None else ()
-        options: ConsumerOptions = {"client_rack": reading.rack, "group_id": reading.group}
+        options: dict[str, Any] = {"client_rack": reading.rack, "group_id": reading.group}
         if not isinstance(reading.start, End):
             options["auto_offset_reset"] = "earliest"
         if reading.read_uncommitted:

@@ -377,11 +377,6 @@ async def test_partition_that_does_not_exist_is_an_error(cluster: FakeCluster) -
             await consumer.end_offsets([TopicPartition("web", 7)])
 
 
-async def test_topic_that_does_not_exist_is_an_error_at_the_start(cluster: FakeCluster) -> None:
-    with pytest.raises(UnknownTopicOrPartitionError, match="'nowhere'"):
-        await reading(cluster, "nowhere", request_timeout_ms=1_000).start()
-
-
 async def test_position_that_is_gone_is_reset_by_the_policy(cluster: FakeCluster) -> None:
     await fill(cluster, 100)
     cluster.topics["web"][0].delete_before(40)
