@@ -141,6 +141,12 @@ class WorkerClient:
         found = self._positions("PUT", path, dict(config), failure=f"{name} was not added")
         return msgspec.convert(found, list[SharedEnd])
 
+    def occupied_targets(self, name: str, config: Mapping[str, str]) -> set[str]:
+        """Return the topics with records to which MirrorMaker would write with these settings."""
+        path = f"{_path(name)}/occupied-targets"
+        found = self._positions("PUT", path, dict(config), failure="nothing was changed")
+        return msgspec.convert(found, set[str])
+
     def _positions(
         self, method: str, path: str, document: object, failure: str = "cannot read the offsets"
     ) -> object:

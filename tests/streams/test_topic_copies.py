@@ -73,3 +73,16 @@ def test_a_copy_that_cannot_be_created_is_not_created_by_its_first_record(connec
     assert "wide" not in admin.list_topics(timeout=PATIENCE_S).topics
     assert "wide is running" in connect(*add, "--replace")
     connect("remove", "wide")
+
+
+def test_history_is_appended_to_a_topic_with_records_only_on_request(connect, source):
+    for address in (source.removeprefix("kafka://"), connect.broker.kafka_address):
+        producer = Producer({"bootstrap.servers": address})
+        producer.produce("orders", b"first")
+        assert producer.flush(PATIENCE_S) == 0
+    add = ("add", "orders", "--from", source, "--topic", "orders")
+
+    assert "already has records in orders" in connect(*add, status=1)
+    assert "orders is running" in connect(*add, "--append")
+    assert "orders is running" in connect(*add, "--replace")
+    connect("remove", "orders")

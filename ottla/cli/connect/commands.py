@@ -210,6 +210,9 @@ def up(
     "worker's: copy only what was written since their promotion.",
 )
 @click.option(
+    "--append", is_flag=True, help="Copy topics even if their targets already have records."
+)
+@click.option(
     "--config",
     "config_file",
     metavar="FILE",
@@ -241,6 +244,7 @@ def add(
     topics: Sequence[str],
     groups: Sequence[str],
     since_promotion: bool,
+    append: bool,
     config_file: BinaryIO | None,
     settings: Sequence[str],
     replace: bool,
@@ -281,7 +285,7 @@ def add(
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
-    work.add(worker, name, config, replace=replace, since_promotion=since_promotion)
+    work.add(worker, name, config, replace=replace, since_promotion=since_promotion, append=append)
     if wait:
         from ottla.cli.connect.snapshot import await_end  # noqa: PLC0415 -- as above
 

@@ -23,7 +23,7 @@ from ottla.connect.reports import Report, all_reports, report
 from ottla.connect.secrets import secrets_directory
 from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
 from ottla.connect.worker_client import WorkerClient
-from ottla.model.wording import as_size
+from ottla.model.wording import as_size, named
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """What can begin the name of a topic, and be the name of a folder."""
@@ -106,7 +106,13 @@ def read_config(content: bytes) -> dict[str, str]:
 
 
 def add(
-    url: str, name: str, config: Mapping[str, str], *, replace: bool, since_promotion: bool = False
+    url: str,
+    name: str,
+    config: Mapping[str, str],
+    *,
+    replace: bool,
+    since_promotion: bool = False,
+    append: bool = False,
 ) -> None:
     """Make a connector, and say whether it runs."""
     if not _NAME.fullmatch(name):
@@ -134,6 +140,8 @@ def add(
         put_away = secrets.put_away(name, config, folder, declared)
         try:
             _check_database(client, name, put_away)
+            if not (since_promotion or append):
+                _check_targets(client, name, put_away, is_new=before is None)
             _submit(client, name, put_away, before, since_promotion=since_promotion)
         except WorkerUnavailableError:
             raise  # the worker may have taken the new settings, so both sets of secrets stay
@@ -163,6 +171,25 @@ def _refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
 def _check_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> None:
     if postgres.reads_postgres(config) and (problems := client.check_database(name, config)):
         raise ConnectError(f"{'; '.join(problems)}; nothing was changed")
+
+
+def _check_targets(
+    client: WorkerClient, name: str, config: Mapping[str, str], *, is_new: bool
+) -> None:
+    """Refuse to copy a topic's whole history after the records that its target already has."""
+    if not mirror.copies_records(config):
+        return
+    if not is_new and client.config(name).get("topics") == config.get("topics"):
+        return
+    occupied = client.occupied_targets(name, config)
+    if not is_new:
+        occupied -= {each["partition"].get("topic") for each in client.offsets(name)}
+    if occupied:
+        raise ConnectError(
+            f"nothing was changed: the worker's cluster already has records in "
+            f"{named(sorted(occupied))}, and the whole history would be appended to them; add "
+            "--since-promotion to return promoted topics, or --append to merge both"
+        )
 
 
 def _submit(

@@ -50,6 +50,26 @@ final class Positions {
         }
     }
 
+    /** Returns the topics that a connector would write to, and that already have records. */
+    static List<String> occupiedTargets(Map<String, String> config) throws ExecutionException, InterruptedException {
+        AbstractConfig settings = new MirrorSourceConfig(config);
+        ReplicationPolicy policy = settings.getConfiguredInstance("replication.policy.class", ReplicationPolicy.class);
+        Set<String> names = new HashSet<>();
+        Map<TopicPartition, Long> ends;
+        try (Admin source = admin(settings, "source"); Admin target = admin(settings, "target")) {
+            for (String name : selectedTopics(settings, source)) {
+                names.add(policy.formatRemoteTopic(settings.getString("source.cluster.alias"), name));
+            }
+            names.retainAll(target.listTopics().names().get());
+            ends = ends(target, names);
+        }
+        try (var consumer = consumer(settings, "target", TIMEOUT_MS)) {
+            Map<TopicPartition, Long> starts = consumer.beginningOffsets(ends.keySet());
+            return ends.keySet().stream().filter(each -> starts.get(each) < ends.get(each))
+                .map(TopicPartition::topic).distinct().sorted().toList();
+        }
+    }
+
     /** Returns the names of the source's topics that a connector copies. */
     static Set<String> selectedTopics(AbstractConfig settings, Admin source)
             throws ExecutionException, InterruptedException {

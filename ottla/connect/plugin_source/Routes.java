@@ -135,6 +135,13 @@ public final class Routes implements ConnectRestExtension {
             return positions(() -> Positions.ofGroups(resolved(name, cluster.connectorConfig(name))));
         }
 
+        /** Returns the topics that MirrorMaker would write to with these settings, and that have records. */
+        @PUT
+        @Path("occupied-targets")
+        public Map<String, Object> occupiedTargets(@PathParam("name") String name, Map<String, String> config) {
+            return positions(() -> Positions.occupiedTargets(resolved(name, config)));
+        }
+
         /** Prepares a connector with these settings to copy only what was written since a promotion. */
         @PUT
         @Path("shared-history")
