@@ -1,7 +1,8 @@
-"""Names the state of copied topics that stays at the source: share groups and scheduled records."""
+"""Finds the state that a mirror cannot copy: that of share groups, and scheduled records."""
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Collection
 from typing import Final
@@ -9,7 +10,8 @@ from typing import Final
 from ottla.mirror.batches import continuation
 from ottla.mirror.errors import MirrorError
 from ottla.mirror.origin import Stop
-from ottla.mirror.source import Place, Source, SourceCluster
+from ottla.mirror.source import Place, ShareState, Source, SourceCluster
+from ottla.mirror.target import Target
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
@@ -19,27 +21,68 @@ SCHEDULED_BYTES_MAX: Final = 8 * MIB
 """Reading more would make ``status`` slow, so scheduled records are then named without a count."""
 
 
-async def leftovers(source: Source, cluster: SourceCluster, topics: Collection[str]) -> list[str]:
-    """Return a message for each kind of state of these topics that a promotion leaves behind."""
+async def leftovers(
+    target: Target, source: Source, cluster: SourceCluster, topics: Collection[str]
+) -> list[str]:
+    """Return what a promotion of these topics would leave behind, each with its remedy."""
     if not topics:
         return []
     found = []
-    for group, its in sorted((await source.share_groups()).items()):
-        if read := ["its topics"] if its is None else sorted(its.intersection(topics)):
-            found.append(
-                f"the state of the queue or share group {group} in {', '.join(read)} is not "
-                "copied, so here it can run finished jobs again or skip waiting ones; let it "
-                "finish at the source, and set its start here before its workers run"
-            )
-    remedy = "wait until the source has delivered them, or schedule them again here"
+    for group, state in sorted((await source.share_groups()).items()):
+        try:
+            if state is None:
+                raise MirrorError("the source did not describe it; grant describe on the group")
+            read = {partition: its for partition, its in state.items() if partition.topic in topics}
+            if not read:
+                continue
+            problem = await _share_group_problem(target, source, cluster, group, read)
+        except OttlaError as error:
+            problem = f"the progress of queue {group} cannot be compared: {error}"
+        if problem:
+            found.append(problem)
+    return found + await _waiting_records(source, cluster, topics)
+
+
+async def _share_group_problem(
+    target: Target,
+    source: Source,
+    cluster: SourceCluster,
+    group: str,
+    state: ShareState,
+) -> str | None:
+    """A share group continues exactly if it is finished there, and starts after that here."""
+    places = [p for topic in cluster.topics.values() for p in topic.places if p.partition in state]
+    unfinished = 0
+    for place, bounds in (await source.bounds(places)).items():
+        if isinstance(bounds, OttlaError):
+            raise bounds
+        progress = state[place.partition]
+        after_start = max(0, bounds.end - max(bounds.start, progress.start))
+        unfinished += after_start if progress.unfinished is None else progress.unfinished
+    if unfinished:
+        return (
+            f"queue {group} has {counted(unfinished, 'unfinished job')} at the source, and its "
+            "progress is not copied; stop its producers, and let its workers finish there"
+        )
+    starts = await target.share_starts(group)
+    behind = sorted(p.topic for p, its in state.items() if starts.get(p, 0) < its.start)
+    if not behind:
+        return None
+    return (
+        f"queue {group} would run its finished jobs again in this cluster; create it here, and "
+        f"run `ottla queue reset {shlex.quote(group)} --topic {behind[0]} --to-latest`"
+    )
+
+
+async def _waiting_records(
+    source: Source, cluster: SourceCluster, topics: Collection[str]
+) -> list[str]:
+    remedy = "wait until the source has delivered them, or cancel them there and schedule them here"
     try:
         counts = await _scheduled_counts(source, cluster)
     except OttlaError as error:
-        return [
-            *found,
-            f"scheduled records are not copied, and cannot be counted ({error}); {remedy}",
-        ]
-    return found + [
+        return [f"scheduled records are not copied, and cannot be counted ({error}); {remedy}"]
+    return [
         f"scheduled records are not copied, and {name} has {counted(count, 'record')} waiting at "
         f"the source; {remedy}"
         for name, count in sorted(counts.items())

@@ -85,7 +85,7 @@ async def preflight(target: Target, source: Source, selection: Selection) -> Pre
     replicas = await _check_topics(target, source, cluster, new, defaults=defaults, found=found)
     with suppress(OttlaError):  # The mirror reports that itself.
         await source.groups()
-    found.warnings += await leftovers(source, cluster, names)
+    found.warnings += await leftovers(target, source, cluster, names)
     for broker in here.brokers:
         try:
             described = await target.admin.describe_broker(broker.broker_id, with_partitions=False)

@@ -75,6 +75,18 @@ class Fetched(Struct, frozen=True):
     bounds: Bounds
 
 
+class ShareProgress(Struct, frozen=True):
+    """How far a share group has come in one partition."""
+
+    start: int
+    """All records before this offset are finished."""
+    unfinished: int | None
+    """The number of unfinished records; ``None`` if the source cannot tell."""
+
+
+ShareState = Mapping[TopicPartition, ShareProgress]
+
+
 class Source(Protocol):
     """A cluster. Each method makes one attempt, and raises only :exc:`OttlaError`."""
 
@@ -108,8 +120,8 @@ class Source(Protocol):
     async def topics_read_by(self, group: str) -> set[str] | None:
         """Return the topics of a listed group's members; ``None`` if the source cannot tell."""
 
-    async def share_groups(self) -> Mapping[str, set[str] | None]:
-        """Return the share groups that :meth:`groups` saw, with their topics if those are known."""
+    async def share_groups(self) -> Mapping[str, ShareState | None]:
+        """Return the share groups that :meth:`groups` saw, with their state if that is known."""
 
     async def offsets(
         self, group: str, *, is_stable: bool

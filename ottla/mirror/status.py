@@ -104,8 +104,7 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
     @property
     def warnings(self) -> list[str]:
         """What users should know, though it blocks nothing."""
-        found = [MISSED_TOMBSTONES] if self.copy.origin.may_lack_tombstones else []
-        return found + [
+        return [
             f"group {name} continues at its own offsets in this cluster, not at the source's; if "
             f"it only tried the copy, {undoing(name, self.copy.name)}"
             for name, group in self.groups.items()
@@ -121,6 +120,8 @@ class TopicStatus(Struct, frozen=True, kw_only=True):
             for reason in _reasons(each, before.get(each.partition)):
                 by_reason[reason].append(each.partition)
         found = [f"{named(partitions)}: {reason}" for reason, partitions in by_reason.items()]
+        if self.copy.origin.may_lack_tombstones:
+            found.append(f"{self.copy.name}: {MISSED_TOMBSTONES}")
         if problem := self.groups_problem or earlier.groups_problem:
             return [*found, f"the groups' offsets cannot be compared: {problem}"]
         for name, group in self.groups.items():

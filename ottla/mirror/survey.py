@@ -33,6 +33,8 @@ class Survey(Struct, frozen=True):
     source_error: str = ""
     uncopied: Mapping[str, str] = {}
     """The reason why each selected topic has no copy, and the remedy."""
+    leftovers: Sequence[str] = ()
+    """The queues and scheduled records that would not continue, and the remedies."""
     notes: Sequence[str] = ()
     """What else is not copied. It blocks nothing."""
     problem: str = ""
@@ -46,7 +48,8 @@ class Survey(Struct, frozen=True):
         """
         before = {each.copy.name: each for each in earlier.topics} if earlier else {}
         found = [text for each in self.topics for text in each.blockers(before.get(each.copy.name))]
-        return list(filter(None, dict.fromkeys([*found, *self.uncopied.values(), self.problem])))
+        found += [*self.uncopied.values(), *self.leftovers, self.problem]
+        return list(filter(None, dict.fromkeys(found)))
 
 
 async def survey(
@@ -104,7 +107,6 @@ async def _compare(
     except OttlaError as error:
         groups_problem, notes = str(error), []
     uncopied, omitted = await _without_copies(target, source, cluster, copies, others)
-    notes += [*omitted, *await leftovers(source, cluster, [each.name for each in copies])]
     return Survey(
         [
             TopicStatus(
@@ -122,7 +124,8 @@ async def _compare(
             for copy in copies
         ],
         uncopied=uncopied,
-        notes=notes,
+        leftovers=await leftovers(target, source, cluster, [each.name for each in copies]),
+        notes=[*notes, *omitted],
     )
 
 

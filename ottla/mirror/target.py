@@ -16,6 +16,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.copied_offsets import commit_copied_offsets
 from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import Logs, describe_existing
+from ottla.client.admin.share_groups import start_offsets
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import NewTopic
 from ottla.client.group_offsets import OffsetAndMetadata
@@ -210,3 +211,9 @@ class Target:
             members = (await self.admin.describe_group(group)).members
             return {each.topic for member in members for each in member.assignment}
         return set()
+
+    async def share_starts(self, group: str) -> dict[TopicPartition, int]:
+        """Return a share group's start offsets in this cluster; none if it does not exist."""
+        with suppress(GroupIdNotFoundError):
+            return await start_offsets(self._leaders.session, group)
+        return {}

@@ -41,7 +41,7 @@ def source(old):
 def mirroring(user, *command):
     """Run a mirror, and begin the block when the promotion is ready."""
     with running(*command):
-        eventually(lambda: '"ready": true' in user.run("mirror", "status", "--json"))
+        eventually(lambda: '"ready": true' in user.run("mirror", "status", "--json", status=None))
         yield
 
 
@@ -52,7 +52,7 @@ def promoted_records(user):
 
 @pytest.mark.usefixtures("new")
 def test_cluster_without_copies_gets_them(user, source):
-    refusal = user.run("mirror", "status", "--check", status=1)
+    refusal = user.run("mirror", "status", status=1)
 
     with mirroring(user, *user.copy("cli/mirror/copies.py", "mirror run", refusal), *source):
         assert promoted_records(user) == ["first", "second", "third"]
@@ -71,7 +71,7 @@ def test_topic_of_the_same_name_makes_way_for_the_copy(user, new, source):
     with running("mirror", "run", *source) as mirror:
         warning = read_until(mirror, "tells which")
 
-    blocker = user.follow("mirror/status.py", "mirror status", warning, *source)
+    blocker = user.follow("mirror/status.py", "mirror status", warning, *source, status=1)
     user.follow("mirror/namesakes.py", "topic delete", blocker)
 
     with mirroring(user, "mirror", "run", *source):
@@ -89,3 +89,17 @@ def test_group_that_tried_the_copy_gets_the_offset_of_the_source(user, old, new,
 
     user.run("mirror", "promote", "--all")
     assert new.group_offsets("billing team")[WEB].offset == 1
+
+
+def test_finished_queue_does_not_run_its_jobs_again(user, old, new, source):
+    with Admin(old.grpc_address) as admin:
+        admin.reset_queue("web", {WEB: 3})
+    with running("mirror", "run", *source):
+        eventually(lambda: '"lag": 0' in user.run("mirror", "status", "--json", status=1))
+        refusal = user.run("mirror", "promote", "--all", status=1)
+
+        user.run("queue", "create", "web")
+        user.follow("mirror/leftovers.py", "queue reset --topic --to-latest", refusal, "--yes")
+
+        user.run("mirror", "promote", "--all")
+    assert new.describe_queue("web").waiting == 0

@@ -62,14 +62,17 @@ class Terminal:
         self._exports.append(on_page("export OTTLA_SOURCE_CONFIG"))
 
     def run(self, command, status=0):
-        """Return standard output, or with another status than 0, standard error too."""
+        """Return standard output, or with another status than 0, standard error too.
+
+        ``status=None`` accepts any exit status.
+        """
         with self._launch(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             try:
                 output, errors = process.communicate(timeout=2 * PATIENCE_S)
             finally:
                 process.kill()
         self._note(output + errors)
-        assert process.returncode == status, output + errors
+        assert status in {None, process.returncode}, output + errors
         return output + errors if status else output
 
     def start(self, command):
@@ -95,7 +98,7 @@ class Terminal:
         eventually(has_words, self.transcript.read_text)
 
     def status(self):
-        return json.loads(self.run("ottla mirror status --json"))
+        return json.loads(self.run("ottla mirror status --json", status=None))
 
     def wait_for_group(self, group, state):
         def states():

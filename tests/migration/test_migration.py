@@ -101,7 +101,7 @@ class Migration:
         self.mirror = self.terminal.start(on_page("mirror run"))
         self._await_progress()
         self.arguments = Path(f"/proc/{self.mirror.pid}/cmdline").read_text()
-        self.terminal.run(on_page("mirror status"))
+        self.terminal.run(on_page("mirror status"), status=1)
         self.early_writes = self.new.write("orders", ["early"])
 
     def kill_processes(self):

@@ -141,11 +141,11 @@ def test_group_that_tried_the_copy_and_went_back_blocks_until_its_offsets_are_de
     copy.new.commit("billing", copy.topic, 18)
     copy.old.commit("billing", copy.topic, 9)
 
-    assert "billing" in copy.terminal.run(on_page("status --check"), status=1)
+    assert "billing" in copy.terminal.run("ottla mirror status", status=1)
     copy.terminal.run(on_page("delete-offsets").replace("orders", copy.topic))
 
     eventually(lambda: copy.new.committed("billing") == {place: 9})
-    copy.terminal.run(f"{on_page('status --check')} {copy.topic}")
+    copy.terminal.run(f"ottla mirror status {copy.topic}")
     copy.terminal.run(f"ottla mirror promote {copy.topic}")
 
 

@@ -31,7 +31,7 @@ def test_topic_and_group_move_with_their_offsets(tmp_path):
         options = ("--source-config", config, "--bootstrap", new.grpc_address)
 
         def status():
-            return json.loads(run_ottla("mirror", "status", "--json", *options).stdout)
+            return json.loads(run_ottla("mirror", "status", "--json", *options, status=None).stdout)
 
         with Admin(**login) as admin, Producer(**login, transactional_id="shop") as producer:
             admin.create_topics([NewTopic("web", 1)])

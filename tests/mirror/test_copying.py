@@ -164,7 +164,7 @@ async def test_missed_tombstones_are_stated_before_the_copy_goes_on(move, lasts_
 
     await move.copy("web")
 
-    assert bool((await move.status("web")).warnings) == is_stated
+    assert (await move.status("web")).copy.origin.may_lack_tombstones == is_stated
 
 
 async def test_copy_waits_while_its_warning_about_tombstones_cannot_be_stored(move):
@@ -189,7 +189,7 @@ async def test_copy_waits_while_its_warning_about_tombstones_cannot_be_stored(mo
     await move.copy("web")
 
     assert copied == [[(0, b"a")]] * 2
-    assert (await move.status("web")).warnings
+    assert (await move.status("web")).copy.origin.may_lack_tombstones
 
 
 # --- Groups ---

@@ -83,19 +83,17 @@ async def test_waiting_scheduled_records_are_named(move, old):
     await producer.flush()
     cluster = await move.old.describe()
 
-    (text,) = await leftovers(move.old, cluster, ["web"])
+    (text,) = await leftovers(move.target, move.old, cluster, ["web"])
 
     assert "web has 1 record waiting" in text
-    assert await leftovers(move.old, cluster, ["other"]) == []
+    assert await leftovers(move.target, move.old, cluster, ["other"]) == []
 
 
-async def test_status_of_a_topic_that_only_has_the_sources_name_fails_its_check(move, old, capfd):
+async def test_status_of_a_topic_that_only_has_the_sources_name_fails(move, old, capfd):
     await move.new.create("web")
     words = ("mirror", "status", "web", "--from", move.old.address)
 
-    await move.ottla(*words, "--check", status=1)
-    capfd.readouterr()
-    await move.ottla(*words, "--json")
+    await move.ottla(*words, "--json", status=1)
 
     assert json.loads(capfd.readouterr().out)["topics_without_copy"] == ["web"]
 
@@ -138,14 +136,14 @@ async def test_commands_show_the_blockers_and_what_force_loses(move, old, capfd)
         return (await move.target.bounds([WEB])).get(WEB, range(0)).stop == 5
 
     assert "1 topic with 2 partitions" in await ottla("run", "--from", move.old.address, "--check")
-    assert "no copies" in await ottla("status")
+    assert "no copies" in await ottla("status", status=1)
     async with move.mirror():
         await until(is_copied, interval_s=0.01)
 
-    (topic,) = json.loads(await ottla("status", "web", "--json"))["topics"]
+    document, _ = json.JSONDecoder().raw_decode(await ottla("status", "web", "--json", status=1))
+    (topic,) = document["topics"]
     assert [each["lag"] for each in topic["partitions"]] == [1, 1]
-    assert "web-0, web-1: a transaction is open" in await ottla("status")
-    assert "a promotion is blocked" in await ottla("status", "--check", status=1)
+    assert "web-0, web-1: a transaction is open" in await ottla("status", status=1)
     assert await move.records("web") == [(4, b"plain")]
 
     lost = ("--from", "kafka://" + move.new.address)  # a port that does not speak Kafka's protocol

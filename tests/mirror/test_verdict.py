@@ -13,9 +13,11 @@ from ottla.mirror.groups import OffsetCopier
 from ottla.mirror.origin import Options
 from ottla.mirror.preflight import preflight
 from ottla.mirror.settings import Selection
+from ottla.mirror.source import ShareProgress
 from ottla.mirror.survey import survey
 from ottla.model.ids import TopicPartition
 from ottla.model.mirroring import UNKNOWN_MOVE
+from ottla.model.replacing import replace
 from tests.polling import until
 
 WEB = TopicPartition("web", 0)
@@ -269,12 +271,40 @@ async def test_broken_group_whose_topics_are_unknown_blocks(move, web):
     assert "group audit" in await blocker(move)
 
 
-async def test_share_groups_of_the_topic_are_named(move, web):
-    move.old.shares = {"emails": {"web"}, "unrelated": {"other"}}
+@pytest.mark.parametrize("unfinished", [2, None])
+async def test_queue_with_unfinished_jobs_at_the_source_blocks(move, web, unfinished):
+    move.old.shares = {"emails": {TopicPartition("web", 0): ShareProgress(3, unfinished)}}
 
-    (note,) = (await move.promote()).notes
+    assert "queue emails has 2 unfinished jobs" in await blocker(move)
 
-    assert "share group emails in web is not copied" in note
+
+async def test_finished_queue_blocks_until_it_starts_after_its_jobs_here(move, web):
+    move.old.shares = {"emails": {TopicPartition("web", 0): ShareProgress(5, 0)}}
+    assert "would run its finished jobs again" in await blocker(move)
+
+    await move.target.admin.reset_queue("emails", {TopicPartition("web", 0): 5})
+
+    assert (await verdict(move)).blockers() == []
+
+
+async def test_queue_that_the_source_does_not_describe_blocks(move, web):
+    move.old.shares = {"emails": None}
+
+    assert "queue emails cannot be compared" in await blocker(move)
+
+
+async def test_queue_of_another_topic_does_not_block(move, web):
+    move.old.shares = {"unrelated": {TopicPartition("other", 0): ShareProgress(3, 2)}}
+
+    assert (await verdict(move)).blockers() == []
+
+
+async def test_copy_that_may_lack_tombstones_blocks(move, web):
+    copy = (await move.target.topics("web".__eq__))["web"]
+    origin = replace(copy.origin, may_lack_tombstones=True)
+    await move.target.save(replace(copy, origin=origin), {})
+
+    assert "may have keys that the source has deleted" in await blocker(move)
 
 
 # --- Before the move ---

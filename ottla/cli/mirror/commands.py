@@ -111,7 +111,6 @@ def run(
 
 @mirror.command
 @_topics_argument
-@click.option("--check", is_flag=True, help="Exit with 1 unless a promotion would succeed.")
 @_source_options("as the mirror last ran")
 @_json_option
 @connection_options
@@ -119,21 +118,22 @@ def status(
     connection: Connection,
     *,
     topics: tuple[str, ...],
-    check: bool,
     address: str | None,
     config: Path | None,
     as_json: bool,
 ) -> None:
     """Show the lag of copies, their groups, and what blocks a promotion.
 
-    It asks both clusters, so the mirror need not run. A group is active (it has members at the
-    source), behind (its last offsets are not yet copied), ready to start here, or moved. It blocks
-    a promotion if it is active, diverged (it has read in both clusters), omitted by --group, or
-    unknown (its offsets cannot be read).
+    It exits with 1 unless a promotion would succeed. It asks both clusters, so the mirror need not
+    run.
+
+    A group is active (it has members at the source), behind (its last offsets are not yet copied),
+    ready to start here, or moved. It blocks a promotion if it is active, diverged (it has read in
+    both clusters), omitted by --group, or unknown (its offsets cannot be read).
     """
     from ottla.cli.mirror import copies  # noqa: PLC0415 -- brings gRPC along
 
-    copies.status(connection, topics, address, config, check=check, as_json=as_json)
+    copies.status(connection, topics, address, config, as_json=as_json)
 
 
 @mirror.command

@@ -66,10 +66,9 @@ def status(
     address: str | None,
     config: Path | None,
     *,
-    check: bool,
     as_json: bool,
 ) -> None:
-    """Print the state of copies. With ``check``, fail unless they could be promoted."""
+    """Print the state of copies, and fail unless they could be promoted."""
 
     async def call(admin: Admin) -> list[Survey]:
         target, found = Target(admin), []
@@ -101,7 +100,7 @@ def status(
         _print_status(topics, uncopied, groups, blockers)
     for text in _notes(surveys):
         say(printable(text))
-    if check and not is_ready:
+    if not is_ready:
         raise CommandError(
             "a promotion is blocked; follow the advice for each blocker, and check again"
             if blockers

@@ -33,7 +33,7 @@ from ottla.client.admin.share_groups import (
     QueuePartition,
     ShareGroupAdmin,
     describe_delivery,
-    started_partitions,
+    start_offsets,
 )
 from ottla.model.administration import (
     ConfigChange,
@@ -205,7 +205,7 @@ async def members_and_partitions(
 async def _topics(admin: ShareGroupAdmin, name: str, found: _Found) -> set[str]:
     topics = {name} if found.is_queue else set()
     if found.group is not None:
-        topics.update(each.topic for each in await started_partitions(session_of(admin), name))
+        topics.update(each.topic for each in await start_offsets(session_of(admin), name))
         topics.update(*(member.topics for member in found.group.members))
     return topics
 

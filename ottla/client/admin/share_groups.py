@@ -57,13 +57,13 @@ class QueuePartition:
     """Why the partition is unavailable."""
 
 
-async def started_partitions(session: AdminSession, group: str) -> list[TopicPartition]:
-    """Return the partitions for which a share group has stored state."""
+async def start_offsets(session: AdminSession, group: str) -> dict[TopicPartition, int]:
+    """Return a share group's start offset in each partition for which it has stored state."""
     response = await _coordinator(session, group).call(
         lambda broker: broker.share_groups.DescribeOffsets,
         share_groups_pb2.DescribeShareOffsetsRequest(group_id=group),
     )
-    return [TopicPartition(each.topic, each.partition) for each in response.partitions]
+    return {TopicPartition(p.topic, p.partition): p.start_offset for p in response.partitions}
 
 
 async def alter_start_offsets(

@@ -7,7 +7,9 @@ from contextlib import suppress
 from ottla.config.addresses import Address
 from ottla.coordinator.classic.consumer_protocol import read_subscription
 from ottla.mirror.kafka.connection import Connections
+from ottla.mirror.source import ShareProgress, ShareState
 from ottla.model.errors import OttlaError
+from ottla.model.ids import TopicPartition
 from ottla.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -58,16 +60,28 @@ async def _of_consumer_group(
     return topics or None
 
 
-async def topics_of_share_group(
+async def state_of_share_group(
     connections: Connections, address: Address, name: str
-) -> set[str] | None:
-    """Return the topics in which a share group has state."""
+) -> ShareState | None:
+    """Return a share group's progress in the partitions where it has started."""
     request = DescribeShareGroupOffsetsRequest(
         groups=[DescribeShareGroupOffsetsRequestGroup(group_id=name, topics=None)]
     )
-    with suppress(OttlaError):
+    try:
         kind = DescribeShareGroupOffsetsResponse
         groups = (await connections.call(address, request, kind, range(2))).groups
-        if not any(each.error_code for each in groups):
-            return {topic.topic_name for each in groups for topic in each.topics}
-    return None
+    except OttlaError:
+        return None
+    partitions = {
+        TopicPartition(topic.topic_name, each.partition_index): each
+        for group in groups
+        for topic in group.topics
+        for each in topic.partitions
+    }
+    if any(each.error_code for each in groups) or any(p.error_code for p in partitions.values()):
+        return None
+    return {
+        partition: ShareProgress(each.start_offset, None if each.lag < 0 else each.lag)
+        for partition, each in partitions.items()
+        if each.start_offset >= 0
+    }

@@ -16,12 +16,13 @@ from ottla.config.addresses import Address
 from ottla.mirror.errors import MirrorError, PartialOffsetsError, SourceUnavailableError
 from ottla.mirror.kafka.connection import Connections
 from ottla.mirror.kafka.properties import SCHEME, Access
-from ottla.mirror.kafka.readers import topics_of_members, topics_of_share_group
+from ottla.mirror.kafka.readers import state_of_share_group, topics_of_members
 from ottla.mirror.source import (
     Aborted,
     Bounds,
     Fetched,
     Place,
+    ShareState,
     SourceCluster,
     SourceSetting,
     SourceTopic,
@@ -334,10 +335,10 @@ class KafkaSource:
         address, listed = self._coordinators[group], self._listed[group]
         return await topics_of_members(self._connections, address, listed)
 
-    async def share_groups(self) -> dict[str, set[str] | None]:
+    async def share_groups(self) -> dict[str, ShareState | None]:
         coordinators = self._coordinators
         return {
-            name: await topics_of_share_group(self._connections, coordinators[name], name)
+            name: await state_of_share_group(self._connections, coordinators[name], name)
             for name, each in self._listed.items()
             if each.protocol_type == "share"
         }

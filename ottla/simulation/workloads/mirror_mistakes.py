@@ -30,7 +30,15 @@ from ottla.mirror.origin import Options
 from ottla.mirror.promotion import promote
 from ottla.mirror.running import Mirror
 from ottla.mirror.settings import Selection
-from ottla.mirror.source import Bounds, Fetched, Place, SourceCluster, SourceSetting, SourceTopic
+from ottla.mirror.source import (
+    Bounds,
+    Fetched,
+    Place,
+    ShareState,
+    SourceCluster,
+    SourceSetting,
+    SourceTopic,
+)
 from ottla.mirror.target import Target
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result, TopicAlreadyExistsError
 from ottla.model.ids import Offset, TopicPartition
@@ -150,7 +158,7 @@ class _Source:
     async def topics_read_by(self, group: str) -> set[str] | None:
         return {"elsewhere" if Role(group) is Role.RUNS_ELSEWHERE else self._migration.copy.topic}
 
-    async def share_groups(self) -> Mapping[str, set[str] | None]:
+    async def share_groups(self) -> Mapping[str, ShareState | None]:
         return {}
 
     async def offsets(

@@ -171,7 +171,9 @@ class MirrorWorkload:
         world, promoter, ledger = self._world, self._promoter, self._plan.invariants.ledger
         origins = {each.topic: self._origin(each.topic) for each in self._copies}
         if not self._is_forced:
-            promoter.forced.update(name for name, it in origins.items() if it and it.stops)
+            promoter.forced.update(
+                name for name, it in origins.items() if it and (it.stops or it.may_lack_tombstones)
+            )
             promoter.start()
         world.run_until_nothing(self._unpromoted, PROMOTION_MAX_MS, "Recovers")
         self._producer.ending = self._group.ending = True
@@ -184,7 +186,7 @@ class MirrorWorkload:
             if origin := origins[copy.topic]:
                 self._check_stop(source, origin.stop_of(copy.partition), end)
             if origin and copy.topic not in promoter.forced:
-                _check_complete(source, copied, end, origin)
+                _check_complete(source, copied, end)
         here, there = self._group.offsets
         if self._copies[-1].topic not in promoter.forced and here != there:
             raise Violation("OffsetsAreCopied", f"the group is at {here}, and was at {there}")
@@ -265,17 +267,13 @@ def _mirrored_part(copy: Ledger) -> list[RecordBatch]:
     return copied
 
 
-def _check_complete(
-    source: Ledger, copied: Sequence[RecordBatch], end: int, origin: Origin
-) -> None:
+def _check_complete(source: Ledger, copied: Sequence[RecordBatch], end: int) -> None:
     """Check a copy that was promoted without force."""
     name = source.topic_partition
     if end != source.committed_end:
         raise Violation("CopyIsTheSource", f"{name} ends at {source.committed_end}, not at {end}")
     if source.is_compacted:
         found, wanted = Table(copied).values, source.table.values
-        if origin.may_lack_tombstones:
-            found = {key: record for key, record in found.items() if key in wanted}
         if found != wanted:
             different = set(found.values()) ^ set(wanted.values())
             raise Violation(

@@ -26,6 +26,7 @@ from ottla.mirror.source import (
     Bounds,
     Fetched,
     Place,
+    ShareState,
     SourceCluster,
     SourceSetting,
     SourceTopic,
@@ -119,7 +120,7 @@ class SimulatedSource:
         del group  # It has no members.
         return set()
 
-    async def share_groups(self) -> Mapping[str, set[str] | None]:
+    async def share_groups(self) -> Mapping[str, ShareState | None]:
         return {}
 
     async def offsets(
