@@ -8,6 +8,7 @@ cross the wire:
     * :exc:`BufferFullError` -- the producer's memory is used up
     * :exc:`TopicNotLoadedError` -- ``send_nowait`` cannot wait for metadata
     * :exc:`DeliveryTimeoutError` -- a batch was not acknowledged in time
+    * :exc:`RecordsFailedError` -- records failed, and nobody has checked their handles
     * :exc:`TransactionAbortedError` -- a record's transaction was aborted before it was delivered
     * :exc:`DeserializationError` -- the application's deserializer failed on a record
     * :exc:`NoOffsetError` -- no position, and ``auto_offset_reset="none"``
@@ -78,6 +79,19 @@ class DeliveryTimeoutError(OttlaError):
     status = "DEADLINE_EXCEEDED"
     may_be_stored = True
     """False if the records never left the process, so that sending them again is safe."""
+
+
+class RecordsFailedError(OttlaError):
+    """Records have failed, and their handles were not checked.
+
+    ``count`` is their number, and ``__cause__`` is the error of the first.
+    """
+
+    name = "RECORDS_FAILED"
+
+    def __init__(self, message: str = "", *, count: int = 0) -> None:
+        super().__init__(message)
+        self.count = count
 
 
 class TransactionAbortedError(OttlaError):

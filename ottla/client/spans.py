@@ -14,7 +14,7 @@ from opentelemetry import context, propagate, trace
 from opentelemetry.trace import Link, Span, SpanKind
 
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.producer.delivery import RecordHandle
+from ottla.client.producer.delivery import RecordHandle, unreported_error
 from ottla.record.builder import Headers
 from ottla.tracing import conventions
 
@@ -110,7 +110,7 @@ def _links(to: context.Context) -> list[Link]:
 
 def _end_send(span: Span, handle: RecordHandle) -> None:
     span.set_attribute(conventions.PARTITION, str(handle.topic_partition.partition))
-    if (error := handle.exception()) is not None:
+    if (error := unreported_error(handle)) is not None:
         conventions.mark_failed(span, error)
     elif (offset := handle.result().offset) >= 0:
         span.set_attribute(conventions.OFFSET, offset)

@@ -15,6 +15,7 @@ import pyarrow.compute as pc
 
 from ottla.client import blocking
 from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
+from ottla.client.errors import RecordsFailedError
 from ottla.client.inexact_values import logging_losses
 from ottla.client.loop_thread import LoopThread
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
@@ -28,7 +29,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.model.administration import ConfigResource
-from ottla.model.errors import InvalidConfigError, OttlaError
+from ottla.model.errors import InvalidConfigError, OttlaError, TransactionAbortableError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted, duration
 from ottla.record import tabular
@@ -262,7 +263,8 @@ def _send(
                     if producer.statistics().records_failed:
                         break
             finally:
-                producer.flush()
+                with suppress(RecordsFailedError, TransactionAbortableError):
+                    producer.flush()
             if (error := producer.statistics().last_error) is not None:
                 raise error
     except OttlaError as error:

@@ -13,12 +13,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from types import TracebackType
 from typing import Final, Self
 
 from ottla.client import Admin, Consumer, NewTopic, Producer
-from ottla.client.errors import DeliveryTimeoutError
+from ottla.client.errors import DeliveryTimeoutError, RecordsFailedError
 from ottla.client.producer.delivery import RecordHandle
 from ottla.model.errors import OttlaError, RefusedError
 from ottla.model.ids import TopicPartition
@@ -148,7 +149,8 @@ class Workload:
                 number += 1
                 due_s = max(due_s + self._interval_s, time.monotonic() - 1)
                 await asyncio.sleep(max(0.0, due_s - time.monotonic()))
-            await producer.flush()
+            with suppress(RecordsFailedError):  # the history has each record's outcome
+                await producer.flush()
             for sent in handles:
                 self.history.sent.append(_sent(producer_number, *sent))
 

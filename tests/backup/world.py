@@ -4,7 +4,7 @@ import asyncio
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from pathlib import Path
 
@@ -18,6 +18,7 @@ from ottla.backup.store import BackupStore
 from ottla.client import Admin, NewTopic, Producer
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.session import session_of
+from ottla.client.errors import RecordsFailedError
 from ottla.client.rpc import error_from_message
 from ottla.config.broker_config import broker_config
 from ottla.model.ids import TopicPartition
@@ -100,7 +101,11 @@ class Cluster:
         await self.admin.create_topics([NewTopic(name, partitions, configs=dotted)])
 
     async def producer(self, **options):
-        return await self._stack.enter_async_context(Producer(self.address, **options))
+        """Return a producer whose transaction may be left open."""
+        producer = Producer(self.address, **options)
+        await producer.start()
+        self._stack.push_async_callback(_abandon, producer)
+        return producer
 
     async def write(self, topic, *values, partition=0, **fields):
         """Write one batch."""
@@ -220,3 +225,8 @@ class World:
             for number in self.disk.list(data)
             for name in self.disk.list(data / number)
         )
+
+
+async def _abandon(producer):
+    with suppress(RecordsFailedError):
+        await producer.stop()

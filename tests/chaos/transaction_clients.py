@@ -7,13 +7,15 @@ whereas librdkafka keeps its epoch, so only the coordinator's epoch fences a lat
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Final
 
 import confluent_kafka as kafka
 
-from ottla.client import TopicPartition, TransactionAbortableError
 from ottla.client.blocking import Consumer, Producer
-from ottla.model.errors import OttlaError, RequestTimedOutError
+from ottla.client.errors import RecordsFailedError
+from ottla.model.errors import OttlaError, RequestTimedOutError, TransactionAbortableError
+from ottla.model.ids import TopicPartition
 from tests.chaos.transaction_history import Seen, Write
 
 TOPIC: Final = "chaos-compacted"
@@ -90,7 +92,8 @@ class OttlaProducer:
         self._producer.begin_transaction()
         for write in writes:
             self._producer.send(TOPIC, **_fields(name, write))
-        self._producer.flush()
+        with suppress(TransactionAbortableError):  # the commit raises it again
+            self._producer.flush()
 
     def commit(self) -> None:
         self._producer.commit_transaction()
@@ -99,7 +102,8 @@ class OttlaProducer:
         self._producer.abort_transaction()
 
     def close(self) -> None:
-        self._producer.stop()
+        with suppress(RecordsFailedError):  # a transaction may be left open
+            self._producer.stop()
 
 
 class KafkaProducer:

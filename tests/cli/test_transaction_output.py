@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 
 import pytest
 
@@ -15,6 +16,7 @@ from ottla.cli.records.format import values_writer
 from ottla.cli.transaction import run as work
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.blocking import Producer
+from ottla.client.errors import RecordsFailedError
 from ottla.model.errors import ProducerFencedError
 from tests.client.served import ServedCluster
 
@@ -32,7 +34,8 @@ def connection(served):
 
 @pytest.fixture
 def producer(served):
-    with Producer(served.bootstrap, transactional_id="bank") as producer:
+    producer = Producer(served.bootstrap, transactional_id="bank")
+    with suppress(RecordsFailedError), producer:  # the transaction may still be open
         producer.begin_transaction()
         producer.send_and_wait("web", b"x")
         yield producer

@@ -28,6 +28,7 @@ from ottla.model.errors import (
     FencedLeaderEpochError,
     NotLeaderOrFollowerError,
     OttlaError,
+    RefusedBatchError,
     UnknownTopicOrPartitionError,
     error_for,
 )
@@ -468,6 +469,9 @@ class FakeLogService(log_pb2_grpc.LogServicer):
         except OttlaError as error:
             answer.error.CopyFrom(described(error))
             answer.base_offset = -1
+            if isinstance(error, RefusedBatchError):
+                for index, reason in error.records.items():
+                    answer.refused_records.add(index=index, reason=reason)
         return answer
 
     async def _abort(self, context: Any, fault: StreamRefusal) -> None:

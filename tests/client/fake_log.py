@@ -54,6 +54,8 @@ class FakePartition:
     log_end_offset: int = 0
     producers: dict[int, ProducerState] = field(default_factory=dict)
     max_message_bytes: int = 1_048_588
+    invalid_value: bytes | None = None
+    """A batch is rejected because of its records with this value."""
     duplicates: int = 0
     """Batches that were recognised and not appended again."""
     keeps_batches: bool = True
@@ -107,6 +109,10 @@ class FakePartition:
             raise InvalidRecordError("counts")
         if header.size_bytes > self.max_message_bytes:
             raise MessageTooLargeError(f"{header.size_bytes} > {self.max_message_bytes}")
+        if self.invalid_value is not None:
+            values = [record.value for record in iterate_records(batch)]
+            if invalid := [n for n, value in enumerate(values) if value == self.invalid_value]:
+                raise InvalidRecordError("invalid", records=dict.fromkeys(invalid, "its value"))
         duplicate = self._check_producer(header) if header.has_producer else None
         if duplicate is not None:
             self.duplicates += 1

@@ -91,6 +91,7 @@ async def test_last_of_many_open_transactions_is_checked(site):
             producer = Producer(site.address, transactional_id=name, transaction_timeout_ms=600_000)
             await stack.enter_async_context(producer)
             await producer.begin_transaction()
+            stack.push_async_callback(producer.abort_transaction)
             await producer.send_and_wait(topic, b"x")
 
         await many(PAGE_ITEMS, begin)

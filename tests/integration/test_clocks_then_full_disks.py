@@ -8,10 +8,12 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import defaultdict
+from contextlib import suppress
 
 import pytest
 
 from ottla.client import Admin, Job, Producer, TopicPartition, Worker
+from ottla.client.errors import RecordsFailedError
 from tests.chaos.applications import is_drained
 from tests.chaos.power import powered_cluster
 from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords
@@ -46,7 +48,8 @@ class Jobs:
         ) as producer:
             numbers = itertools.islice(self._numbers, count)
             sent = {number: await producer.send(QUEUE, self._value(number)) for number in numbers}
-            await producer.flush()
+            with suppress(RecordsFailedError):
+                await producer.flush()
         for number, delivery in sent.items():
             (self.in_doubt if delivery.exception() else self.accepted).add(number)
         return [str(each.exception()) for each in sent.values() if each.exception()]

@@ -7,10 +7,10 @@ Where a server allows no such thread, ``send`` also waits for the record's outco
 
 from __future__ import annotations
 
-import atexit
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from types import TracebackType
 from typing import Any, Final, Self, Unpack
 
 from ottla.client import host_process
@@ -18,9 +18,11 @@ from ottla.client.blocking.client import BlockingClient, connection_attempts
 from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.loop_thread import LoopThread
+from ottla.client.producer import process_exit
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
 from ottla.client.producer.declaring import serialized
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata, wait_for_outcome
+from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, key_bytes
@@ -100,8 +102,8 @@ class Producer(BlockingClient):
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: the settings of :class:`~ottla.client.settings.ProducerSettings`.
 
-    It is thread-safe. A producer that is still running when the interpreter exits is stopped, so
-    that its buffered records are not lost.
+    It is thread-safe. A producer that is still running when the interpreter exits delivers its
+    buffered records. If any have failed unnoticed, the process then exits with status 120.
     """
 
     def __init__(
@@ -117,6 +119,7 @@ class Producer(BlockingClient):
         self._session: ProducerSession[DeliveryHandle] | None = None
         self._session_of_parent: ProducerSession[DeliveryHandle] | None = None
         self._before_pause: ProducerStatistics | None = None
+        self._ledger = Ledger()
         self._starting = host_process.ProcessLock()
         self._has_background = True
 
@@ -124,6 +127,18 @@ class Producer(BlockingClient):
         """Connect now, instead of when first used; raises as :meth:`BlockingClient.start`."""
         with self._starting():  # who comes second waits until it has started, too
             super().start()
+
+    def stop(self) -> None:
+        """Deliver the buffered records and disconnect; see :meth:`ottla.client.Producer.stop`."""
+        self._stop(None)
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self._stop(error)
 
     def send(
         self,
@@ -223,15 +238,17 @@ class Producer(BlockingClient):
     def flush(self, timeout_s: float | None = None) -> None:
         """Send all buffered records now, and wait until each is acknowledged or has failed.
 
-        Does not raise for failed records: their handles do, and :meth:`statistics` counts them.
-
         Raises:
+            RecordsFailedError: records have failed, and their handles were not checked. Each
+                failure is raised once, and the producer remains usable.
+            TransactionAbortableError: the same in a transaction.
             TimeoutError: records were still pending after ``timeout_s``.
             OttlaError: the producer has failed.
         """
-        session = self._usable()
-        self._running().call(session.flush(), timeout_s=timeout_s)
+        session, since = self._usable(), self._ledger.last_report
+        self._running().call(session.flush_and_yield(), timeout_s=timeout_s)
         self._usable()
+        session.raise_failures(since=since)
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
@@ -296,16 +313,22 @@ class Producer(BlockingClient):
         """Disconnect until the next use, if idle. This happens automatically before a fork."""
         self._before_fork()
 
+    def _stop(self, leaving: BaseException | None) -> None:
+        host_process.notice_fork()
+        if not self._is_stopped:
+            with process_exit.stopping(self._ledger, self._settings, leaving):
+                super().stop()
+
     def _before_fork(self) -> None:
         """Disconnect until the next use, if all that was sent is settled within a moment."""
         thread = self._thread
         if thread is None or self._session is None or self._is_stopped:
             return
         with suppress(TimeoutError, OttlaError):
-            self.flush(PAUSE_TIMEOUT_S)
-        session = thread.call(self._leave_session())
-        if session is not None:
-            thread.call(session.stop())
+            session = self._usable()
+            self._running().call(session.flush(), timeout_s=PAUSE_TIMEOUT_S)
+        if (left := thread.call(self._leave_session())) is not None:
+            thread.call(left.stop())
             thread.release()
 
     def _can_restart_in_child(self) -> bool:
@@ -322,6 +345,7 @@ class Producer(BlockingClient):
         super()._after_fork(refusal)
         # Kept, for taking it apart would touch what the fork has left broken.
         self._session_of_parent, self._session = self._session, None
+        self._ledger = Ledger()
 
     def _usable(self) -> ProducerSession[DeliveryHandle]:
         host_process.notice_fork()
@@ -356,8 +380,8 @@ class Producer(BlockingClient):
 
     async def _open(self) -> None:
         self._has_background = host_process.allows_threads()
-        self._session = await ProducerSession.start(self._settings, DeliveryHandle)
-        atexit.register(self.stop)
+        self._session = await ProducerSession.start(self._settings, DeliveryHandle, self._ledger)
+        process_exit.watch(self._ledger, super().stop)
 
     async def _leave_session(self) -> ProducerSession[DeliveryHandle] | None:
         """Take the session away; ``None``: another thread waits for it."""
@@ -373,13 +397,11 @@ class Producer(BlockingClient):
             # In this order: a caller that finds no session looks for the thread.
             self._thread = None
             self._session = None
-        atexit.unregister(self.stop)
         done = session.accumulator.statistics()
         self._before_pause = done if self._before_pause is None else done.after(self._before_pause)
         return session
 
     async def _close(self) -> None:
-        atexit.unregister(self.stop)
         session, self._session = self._session, None
         if session is not None:
             await session.stop()

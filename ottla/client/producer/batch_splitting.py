@@ -1,19 +1,22 @@
-"""Splits a batch that is too large for its topic into halves, repeatedly if necessary.
+"""Sends a rejected batch again in parts, so that only the records at fault fail.
 
-The halves inherit the batch's sequence numbers, order and deadline. A record's handle still refers
+A batch that is too large for its topic is split into halves, repeatedly if necessary. A batch with
+invalid records is sent again without them.
+
+The parts inherit the batch's sequence numbers, order and deadline. A record's handle still refers
 to the original batch, which completes when all its parts have completed.
 
-The halves cannot reveal whether a batch with an unknown outcome is in the log, because a broker
-recognises a duplicate by its first *and* last sequence number. Until one half is acknowledged, "out
+The parts cannot reveal whether a batch with an unknown outcome is in the log, because a broker
+recognises a duplicate by its first *and* last sequence number. Until one part is acknowledged, "out
 of order" may therefore mean that the whole batch is already in the log: the parts are *in doubt*.
 """
 
 from __future__ import annotations
 
-from itertools import islice
+from collections.abc import Sequence
 
 from ottla.client.producer.delivery import Appended, Parts, ProducerBatch, SplitOutcome
-from ottla.model.errors import OttlaError
+from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import BatchBuilder
@@ -25,25 +28,28 @@ def split(batch: ProducerBatch) -> tuple[ProducerBatch, ProducerBatch]:
 
     They are to be sent in its place; :func:`part_settled` is true when all of them are settled.
     """
-    assert batch.payload is not None, "it was sent"
     assert batch.record_count > 1, "a record is not divided"
-    sent = RecordBatch.at(batch.payload)
-    records = iterate_records(sent)
-    parts = batch.parts
-    if parts is None:
-        parts = batch.parts = Parts(batch)
-    else:
-        parts.unsettled.remove(batch)
-    parts.in_doubt |= batch.may_be_appended
-    # Not kept: handles keep the batch.
-    batch.payload = None
+    parts, sent = _take_apart(batch)
+    records = list(zip(_indexes(batch), iterate_records(sent), strict=True))
     middle = (batch.record_count + 1) // 2
-    halves = (
-        _part(batch, parts, list(islice(records, middle)), 0, sent),
-        _part(batch, parts, list(records), middle, sent),
+    return (
+        _part(batch, parts, records[:middle], 0, sent),
+        _part(batch, parts, records[middle:], middle, sent),
     )
-    parts.unsettled += halves
-    return halves
+
+
+def without_invalid(batch: ProducerBatch, error: RefusedBatchError) -> ProducerBatch:
+    """Fail the records that ``error`` names, and return a batch of the others."""
+    parts, sent = _take_apart(batch)
+    valid = []
+    for position, (index, record) in enumerate(
+        zip(_indexes(batch), iterate_records(sent), strict=True)
+    ):
+        if position in error.records:
+            parts.outcomes[index] = _of_record(error, position)
+        else:
+            valid.append((index, record))
+    return _part(batch, parts, valid, 0, sent)
 
 
 def part_settled(
@@ -53,7 +59,11 @@ def part_settled(
     parts = part.parts
     assert parts is not None
     parts.unsettled.remove(part)
-    parts.outcomes[part.first_index] = outcome
+    for position, index in enumerate(part.indexes):
+        if isinstance(outcome, RefusedBatchError) and outcome.records:
+            parts.outcomes[index] = _of_record(outcome, position)
+        elif position == 0 or index != part.indexes[position - 1] + 1:
+            parts.outcomes[index] = _from_record(outcome, position)
     if parts.unsettled:
         return None
     return parts.whole, SplitOutcome(
@@ -61,16 +71,50 @@ def part_settled(
     )
 
 
+def _of_record(error: RefusedBatchError, position: int) -> RefusedBatchError:
+    """Return the error of one record, without positions that only mean something in its part."""
+    own = error.of_record(position)
+    return type(own)(str(own))
+
+
+def _from_record(outcome: Appended | OttlaError, position: int) -> Appended | OttlaError:
+    if isinstance(outcome, Appended) and outcome.base_offset >= 0:
+        return outcome._replace(base_offset=outcome.base_offset + position)
+    return outcome
+
+
+def _indexes(batch: ProducerBatch) -> Sequence[int]:
+    return batch.indexes or range(batch.record_count)
+
+
+def _take_apart(batch: ProducerBatch) -> tuple[Parts, RecordBatch]:
+    assert batch.payload is not None, "it was sent"
+    sent = RecordBatch.at(batch.payload)
+    parts = batch.parts
+    if parts is None:
+        parts = batch.parts = Parts(batch)
+    else:
+        parts.unsettled.remove(batch)
+    parts.in_doubt |= batch.may_be_appended
+    # Not kept: handles keep the batch.
+    batch.payload = None
+    return parts, sent
+
+
 def _part(
-    batch: ProducerBatch, parts: Parts, records: list[Record], begin: int, sent: RecordBatch
+    batch: ProducerBatch,
+    parts: Parts,
+    records: list[tuple[int, Record]],
+    begin: int,
+    sent: RecordBatch,
 ) -> ProducerBatch:
-    """Make a batch of the records of ``batch`` from number ``begin`` on."""
+    """Make a batch of some numbered records of ``batch``, with its sequence from ``begin`` on."""
     builder = BatchBuilder(
         sent.header.codec,
         producer_id=sent.header.producer_id,
         is_transactional=sent.header.is_transactional,
     )
-    for record in records:
+    for _, record in records:
         builder.append(
             key=record.key,
             value=record.value,
@@ -85,7 +129,8 @@ def _part(
         reserved_bytes=builder.size_bytes,
     )
     part.parts = parts
-    part.first_index = batch.first_index + begin
+    parts.unsettled.append(part)
+    part.indexes = [index for index, _ in records]
     part.record_count = len(records)
     part.size_bytes = builder.size_bytes
     # What is behind it has to wait, as behind any batch that is sent again.

@@ -4,7 +4,7 @@ Records share their batch's outcome, so a handle is just a batch and an index, n
 million handles cost only a million small objects; futures and callbacks are created only for
 handles that are awaited.
 
-A batch that is too large for its topic is sent in parts
+A batch that is too large for its topic, or that has invalid records, is sent in parts
 (:mod:`ottla.client.producer.batch_splitting`). It completes when all parts have, and each record
 gets the outcome of its part.
 
@@ -16,10 +16,11 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from typing import NamedTuple, Self
 
+from ottla.client.producer.ledger import FailedRecords
 from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
@@ -80,8 +81,9 @@ class ProducerBatch:
         "base_sequence",
         "builder",
         "created_ms",
+        "failed",
         "failures",
-        "first_index",
+        "indexes",
         "is_abandoned",
         "is_due",
         "is_urgent",
@@ -142,8 +144,10 @@ class ProducerBatch:
         """Whether a broker may have appended it without an acknowledgement."""
         self.parts: Parts | None = None
         """Of a batch that was split, and of its parts: how far they are."""
-        self.first_index = 0
-        """Of a part: the number of its first record within the whole."""
+        self.indexes: Sequence[int] = ()
+        """Of a part: the numbers of its records within the whole."""
+        self.failed: FailedRecords | None = None
+        """If records have failed: where their handles note that they were checked."""
         self.outcome: Outcome | None = None
         self.listeners: list[Callable[[], object]] = []
         """Called once when there is an outcome."""
@@ -227,6 +231,8 @@ class RecordHandle:
 
     ``await handle`` returns :class:`RecordMetadata`, or raises the delivery error. Any number of
     tasks may await it, or none. Cancelling a waiting task does not cancel the record.
+
+    If no handle has raised or returned an error, the producer's ``flush`` or ``stop`` raises.
     """
 
     __slots__ = ("_index", "_timestamp_ms", "batch")
@@ -267,6 +273,7 @@ class RecordHandle:
         if not isinstance(outcome, Appended):
             first_index, outcome = self._outcome()
             if isinstance(outcome, OttlaError):
+                self._note_checked()
                 # Raised for every record of the batch: without this, each adds to one traceback.
                 raise outcome.with_traceback(None)
         base_offset, log_append_time_ms = outcome
@@ -281,8 +288,9 @@ class RecordHandle:
 
         Raises :exc:`asyncio.InvalidStateError` if the record is still pending.
         """
-        _, outcome = self._outcome()
-        return outcome if isinstance(outcome, OttlaError) else None
+        if (error := unreported_error(self)) is not None:
+            self._note_checked()
+        return error
 
     def add_done_callback(self, callback: Callable[[Self], object]) -> None:
         """Have the event loop call ``callback(handle)`` when the record is acknowledged or fails.
@@ -295,6 +303,10 @@ class RecordHandle:
             loop.call_soon(callback, self)
         else:
             self.batch.listeners.append(lambda: loop.call_soon(callback, self))
+
+    def _note_checked(self) -> None:
+        if self.batch.failed is not None:
+            self.batch.failed.check(self._index)
 
     def _outcome(self) -> tuple[int, Appended | OttlaError]:
         """Return what the record's batch, or part of it, ended with, and where that begins."""
@@ -312,7 +324,13 @@ class RecordHandle:
         return f"<{type(self).__name__} {self._index} of {self.batch!r}>"
 
 
+def unreported_error(handle: RecordHandle) -> OttlaError | None:
+    """Return the error of a settled record, without counting that as a check by the application."""
+    _, outcome = handle._outcome()  # noqa: SLF001
+    return outcome if isinstance(outcome, OttlaError) else None
+
+
 async def wait_for_outcome(handle: RecordHandle) -> None:
-    """Wait until the record is settled, whether it was acknowledged or has failed."""
+    """Wait until the record is settled. The caller has to pass its error on."""
     with suppress(OttlaError):
         await handle

@@ -10,7 +10,8 @@
 With the default settings, a record whose handle returned its position is synced to disk on every
 in-sync replica and is in the log exactly once, and a partition's records are in the order sent.
 This holds across lost connections, broker restarts and leader changes. A record whose handle raised
-may or may not be in the log.
+may or may not be in the log. If nobody checks the handle of a record that failed, ``flush`` or the
+end of the ``with`` block raises.
 
 With a ``transactional_id``, records in several partitions are committed atomically:
 
@@ -34,9 +35,11 @@ from typing import Any, Self, Unpack
 from ottla.client import forks
 from ottla.client.errors import BufferFullError, ClientClosedError, TopicNotLoadedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
+from ottla.client.producer import process_exit
 from ottla.client.producer.accumulator import ProducerStatistics
 from ottla.client.producer.declaring import serialized
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata
+from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.producer.transactions import TransactionManager
@@ -78,6 +81,7 @@ class Producer:
         self._value_serializer = self._settings.value_serializer
         self._spans = client_spans(self._settings.client_id)
         self._session: ProducerSession[RecordHandle] | None = None
+        self._ledger = Ledger()
         self._is_stopped = False
         forks.session_owners.add(self)
 
@@ -96,18 +100,19 @@ class Producer:
             return
         if self._is_stopped:
             raise self._why_not()
-        self._session = await ProducerSession.start(self._settings, RecordHandle)
+        self._session = await ProducerSession.start(self._settings, RecordHandle, self._ledger)
+        process_exit.watch(self._ledger)
 
     async def stop(self) -> None:
         """Send the buffered records, wait for their acknowledgements, and disconnect.
 
         Takes at most ``delivery_timeout_ms``. Nothing can be sent afterwards. Does nothing if the
         producer is already stopped.
+
+        Raises:
+            RecordsFailedError: as in :meth:`flush`, or an open transaction had to be aborted.
         """
-        session, self._session = self._session, None
-        self._is_stopped = True
-        if session is not None:
-            await session.stop()
+        await self._stop(None)
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -119,7 +124,7 @@ class Producer:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        await self.stop()
+        await self._stop(error)
 
     # --- Sending ----------------------------------------------------------------------
 
@@ -312,14 +317,18 @@ class Producer:
     async def flush(self) -> None:
         """Send all buffered records now, and wait until each is acknowledged or has failed.
 
-        Does not wait for records sent in the meantime. Does not raise for failed records: their
-        handles do, and :meth:`statistics` counts them.
+        Does not wait for records sent in the meantime.
 
         Raises:
+            RecordsFailedError: records have failed, and their handles were not checked. Each
+                failure is raised once, and the producer remains usable.
+            TransactionAbortableError: the same in a transaction.
             OttlaError: the producer has failed, or was not started.
         """
-        await self._usable().flush()
+        session, since = self._usable(), self._ledger.last_report
+        await session.flush_and_yield()
         self._usable()
+        session.raise_failures(since=since)
 
     # --- Transactions -----------------------------------------------------------------
 
@@ -420,6 +429,13 @@ class Producer:
         return f"<Producer of {self._settings.bootstrap_servers!r} {state}>"
 
     # --- Inside -----------------------------------------------------------------------
+
+    async def _stop(self, leaving: BaseException | None) -> None:
+        session, self._session = self._session, None
+        self._is_stopped = True
+        if session is not None:
+            with process_exit.stopping(self._ledger, self._settings, leaving):
+                await session.stop()
 
     def _usable(self) -> ProducerSession[RecordHandle]:
         session = self._session

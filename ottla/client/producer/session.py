@@ -18,12 +18,13 @@ from typing import TYPE_CHECKING, Final, Generic
 from ottla.client.clock import monotonic_ms
 from ottla.client.connections import Connections
 from ottla.client.coordinators import GroupCoordinator, TransactionCoordinator
-from ottla.client.errors import BufferFullError, ClientClosedError
+from ottla.client.errors import BufferFullError, ClientClosedError, RecordsFailedError
 from ottla.client.metadata import MetadataCache
-from ottla.client.producer.accumulator import Accumulator, Handle, TopicQueues
+from ottla.client.producer.accumulator import Accumulator, Handle, TopicQueues, cannot_be_committed
 from ottla.client.producer.delivery import RecordHandle
+from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.sender import Sender
-from ottla.client.producer.transactions import ABORT_AT_STOP_MS, TransactionManager
+from ottla.client.producer.transactions import TransactionManager
 from ottla.client.routing import call_any_broker
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidRequestError, OttlaError
@@ -63,7 +64,9 @@ class _Waiter:
 class ProducerSession(Generic[Handle]):
     """Connected, and able to send. Made by :meth:`start`."""
 
-    def __init__(self, settings: ProducerSettings, handle_type: type[Handle]) -> None:
+    def __init__(
+        self, settings: ProducerSettings, handle_type: type[Handle], ledger: Ledger
+    ) -> None:
         self._settings = settings
         self._handle_type = handle_type
         self.connections = Connections(settings)
@@ -78,7 +81,7 @@ class ProducerSession(Generic[Handle]):
         self._space_waiters: deque[_Waiter] = deque()
         self._flush_waiters: deque[tuple[int, asyncio.Future[None]]] = deque()
         self.accumulator = Accumulator(
-            settings, wake=self._wake, settled=self._settled, handle_type=handle_type
+            settings, wake=self._wake, settled=self._settled, handle_type=handle_type, ledger=ledger
         )
         self.schemas = _schema_writer(settings)
         self._sender = Sender(self.accumulator, self.connections, self.metadata, settings)
@@ -90,10 +93,10 @@ class ProducerSession(Generic[Handle]):
 
     @classmethod
     async def start(
-        cls, settings: ProducerSettings, handle_type: type[Handle]
+        cls, settings: ProducerSettings, handle_type: type[Handle], ledger: Ledger
     ) -> ProducerSession[Handle]:
         """Connect, and get a producer id; raises as :meth:`ottla.client.Producer.start`."""
-        session = cls(settings, handle_type)
+        session = cls(settings, handle_type, ledger)
         try:
             await session.metadata.connect()
             if session.transactions is not None:
@@ -116,7 +119,7 @@ class ProducerSession(Generic[Handle]):
         """Settle everything, then disconnect. A transaction that is open is aborted."""
         try:
             if self.transactions is not None:
-                await self.transactions.leave(timeout_ms=ABORT_AT_STOP_MS)
+                await self.transactions.stop()
             await self.flush()
         finally:
             self._sender.fail(
@@ -284,6 +287,20 @@ class ProducerSession(Generic[Handle]):
             self._flush_waiters.append((last_serial, settled))
         self._sender.wake()
         await settled
+
+    async def flush_and_yield(self) -> None:
+        """Flush, and let the callbacks and tasks that wait for failed records check them."""
+        await self.flush()
+        if self.accumulator.ledger.has_failures:
+            await asyncio.sleep(0)
+
+    def raise_failures(self, *, since: RecordsFailedError | None) -> None:
+        """Raise for a ``flush`` what no handle has reported; see :meth:`Ledger.report`."""
+        if (error := self.accumulator.ledger.report(since=since)) is None:
+            return
+        if (cause := self.accumulator.transaction_error) is not None:
+            raise cannot_be_committed(cause)
+        raise error.with_traceback(None)
 
     # --- Called from below ----------------------------------------------------------------
 

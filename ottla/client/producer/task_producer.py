@@ -25,6 +25,7 @@ class TaskProducer(Producer):
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         super().__init__(**{**options, "linger_ms": 0})
+        self._ledger.close()  # Each sender of a task waits for its handle.
         self.settings = self._settings
         self.admin = ShareGroupAdmin()
         """Usable after :meth:`start`."""
@@ -42,12 +43,12 @@ class TaskProducer(Producer):
                 self._starting = may_go_unretrieved(asyncio.create_task(self._start()))
             await shield(self._starting)
 
-    async def stop(self) -> None:
+    async def _stop(self, leaving: BaseException | None) -> None:
         """Also end an attempt to connect."""
         if self._starting is not None:
             self._starting.cancel()
             await asyncio.wait([self._starting])
-        await super().stop()
+        await super()._stop(leaving)
 
     async def timing(self, due_ms: int | None) -> dict[str, Any]:
         """Return the arguments of ``send`` for a task, which may be due at a local time.

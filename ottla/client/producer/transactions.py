@@ -36,6 +36,7 @@ from ottla.client.group_offsets import (
     offsets_to_commit,
 )
 from ottla.client.producer.accumulator import Accumulator, cannot_be_committed
+from ottla.client.producer.ledger import left_open
 from ottla.client.producer.sender import Sender
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import (
@@ -143,6 +144,7 @@ class TransactionManager:
                             InvalidTransactionStateError("the transaction is being committed")
                         )
                 await self._flush()
+                self._accumulator.ledger.end_transaction()
                 self._raise_failure()
                 self._state = _State.COMMITTING
             await self._end(commit=True)
@@ -153,16 +155,26 @@ class TransactionManager:
             self._check_open(_State.ABORTING)
             await self._abort()
 
-    async def leave(self, *, timeout_ms: int | None = None) -> None:
+    async def leave(self) -> None:
         """Abort if that can be; what the coordinator does not answer is left to be asked again.
 
         Raises :exc:`ProducerFencedError`.
         """
+        try:
+            await self._leave(is_stopping=False)
+        finally:
+            self._accumulator.ledger.end_transaction()
+
+    async def stop(self) -> None:
+        """Like :meth:`leave`, but the application has not asked for it, so its records fail."""
+        await self._leave(is_stopping=True)
+
+    async def _leave(self, *, is_stopping: bool) -> None:
         async with self._turn:
             if self._state not in (_State.OPEN, _State.ABORTING) or self._sender.failure:
                 return
             try:
-                await self._abort(timeout_ms=timeout_ms)
+                await self._abort(is_stopping=is_stopping)
             except ProducerFencedError:
                 raise
             except OttlaError as error:
@@ -240,20 +252,24 @@ class TransactionManager:
         error = self._accumulator.transaction_error
         if isinstance(error, ProducerFencedError):
             self._sender.fail(error)
+        if error is not None or self._sender.failure is not None:
+            self._accumulator.ledger.end_transaction()
         if self._sender.failure is not None:
             raise self._sender.failure.with_traceback(None)
         if error is not None:
             raise cannot_be_committed(error)
 
-    async def _abort(self, *, timeout_ms: int | None = None) -> None:
+    async def _abort(self, *, is_stopping: bool = False) -> None:
         self._state = _State.ABORTING
         with self._accumulator.lock:
             aborted = TransactionAbortedError(
                 "the transaction was aborted before this record was sent"
             )
             self._accumulator.refuse(_outside())
-            self._accumulator.abandon_transaction(aborted)
-        await self._end(commit=False, timeout_ms=timeout_ms)
+            self._accumulator.abandon_transaction(left_open() if is_stopping else aborted)
+        if not is_stopping:
+            self._accumulator.ledger.end_transaction()
+        await self._end(commit=False, timeout_ms=ABORT_AT_STOP_MS if is_stopping else None)
 
     async def _end(self, *, commit: bool, timeout_ms: int | None = None) -> None:
         """Have the coordinator decide, and go on with what it returns."""

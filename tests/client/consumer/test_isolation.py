@@ -51,6 +51,7 @@ async def test_reader_of_everything_does_not_wait_for_transactions(cluster: Fake
         await writer.send_and_wait("web", b"x")
 
         assert await values(consumer, timeout_ms=5_000) == [b"x"]
+        await writer.abort_transaction()
 
 
 async def test_end_is_where_the_oldest_open_transaction_begins(cluster: FakeCluster) -> None:
@@ -62,3 +63,4 @@ async def test_end_is_where_the_oldest_open_transaction_begins(cluster: FakeClus
         await writer.send_and_wait("web", b"y")
 
         assert await consumer.end_offsets([WEB]) == {WEB: 2}
+        await writer.abort_transaction()

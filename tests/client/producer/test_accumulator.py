@@ -10,6 +10,7 @@ from ottla.client.errors import BufferFullError, DeliveryTimeoutError
 from ottla.client.partitioners import partition_for_key
 from ottla.client.producer.accumulator import Accumulator, TopicQueues
 from ottla.client.producer.delivery import Appended, RecordHandle
+from ottla.client.producer.ledger import Ledger
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import MessageTooLargeError, UnknownTopicOrPartitionError
 from ottla.record.batch import RecordBatch
@@ -26,7 +27,11 @@ class Desk:
         self.settled = 0
         settings = ProducerSettings(**{"batch_size": 1000, **options})  # type: ignore[arg-type]
         self.accumulator = Accumulator(
-            settings, wake=self.wake, settled=self.count_settled, handle_type=RecordHandle
+            settings,
+            wake=self.wake,
+            settled=self.count_settled,
+            handle_type=RecordHandle,
+            ledger=Ledger(),
         )
         self.topic: TopicQueues = self.accumulator.update_topic(
             "web",

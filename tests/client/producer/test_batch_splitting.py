@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import random
+from contextlib import suppress
 from dataclasses import dataclass
 
 import pytest
 
-from ottla.client.errors import ClientClosedError
+from ottla.client.errors import ClientClosedError, RecordsFailedError
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, SplitOutcome
 from ottla.client.producer.producer import Producer
 from ottla.model.errors import MessageTooLargeError, OttlaError, OutOfOrderSequenceError
@@ -264,7 +265,8 @@ def test_parts_are_in_the_log_once_and_in_order(seed: int) -> None:
 
 async def send_all(producer: Producer, values: list[bytes]) -> list[RecordHandle]:
     handles = [await producer.send("web", value) for value in values]
-    await producer.flush()
+    with suppress(RecordsFailedError):
+        await producer.flush()
     return handles
 
 

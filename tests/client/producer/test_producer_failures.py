@@ -11,7 +11,12 @@ from contextlib import suppress
 import grpc
 import pytest
 
-from ottla.client.errors import AccessDeniedError, ClientClosedError, DeliveryTimeoutError
+from ottla.client.errors import (
+    AccessDeniedError,
+    ClientClosedError,
+    DeliveryTimeoutError,
+    RecordsFailedError,
+)
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.partition_queue import PRODUCER_EPOCH_MAX
 from ottla.client.producer.producer import Producer
@@ -47,7 +52,8 @@ def eager(cluster: FakeCluster, **options: object) -> Producer:
 
 async def send_all(producer: Producer, values: list[bytes]) -> list[RecordHandle]:
     handles = [await producer.send("web", value) for value in values]
-    await producer.flush()
+    with suppress(RecordsFailedError):
+        await producer.flush()
     return handles
 
 
@@ -329,7 +335,8 @@ async def test_stopping_is_bounded_by_the_delivery_timeout(cluster: FakeCluster)
     handle = await producer.send("web", b"y")
 
     async with asyncio.timeout(20):
-        await producer.stop()
+        with pytest.raises(RecordsFailedError):
+            await producer.stop()
 
     assert isinstance(handle.exception(), DeliveryTimeoutError)
 
@@ -346,7 +353,7 @@ async def test_stopping_that_is_interrupted_still_settles_every_record(
     await asyncio.sleep(0.01)
 
     stopping.cancel()
-    with pytest.raises(asyncio.CancelledError):
+    with pytest.raises(RecordsFailedError):
         await stopping
 
     assert isinstance(handle.exception(), ClientClosedError)
@@ -379,12 +386,13 @@ async def test_records_that_are_the_reason_for_a_refusal_are_distinguished_from_
     async with eager(cluster, linger_ms=50) as producer:
         await producer.partitions_for("web")
         handles = [producer.send_nowait("web", value, partition=0) for value in numbered(4)]
-        await producer.flush()
+        with pytest.raises(RecordsFailedError):
+            await producer.flush()
 
     errors = [handle.exception() for handle in handles]
     assert [isinstance(error, InvalidTimestampError) for error in errors] == [0, 1, 0, 1]
     assert "number 3 is odd" in str(errors[3])
-    assert "send it again" in str(errors[2])
+    assert cluster.topics["web"][0].values() == numbered(4)[::2]
 
 
 async def test_error_in_the_middle_of_sending_fails_the_producer_with_itself(

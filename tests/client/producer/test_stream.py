@@ -15,6 +15,7 @@ from ottla.client.cluster_metadata import PartitionLeader
 from ottla.client.errors import BufferFullError
 from ottla.client.producer.accumulator import Accumulator
 from ottla.client.producer.delivery import RecordHandle
+from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.sender import Sender
 from ottla.client.settings import ProducerSettings
 from ottla.v1.cluster_pb2 import DescribeClusterResponse
@@ -58,7 +59,11 @@ class Line:
         leader = PartitionLeader(0, 0)
         snapshot = SimpleNamespace(brokers={0: address}, leader_of=lambda _: leader)
         self.accumulator = Accumulator(
-            settings, wake=self.wake, settled=lambda: None, handle_type=RecordHandle
+            settings,
+            wake=self.wake,
+            settled=lambda: None,
+            handle_type=RecordHandle,
+            ledger=Ledger(),
         )
         self.sender = Sender(
             self.accumulator,

@@ -11,7 +11,7 @@ import pytest
 
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.errors import TransactionAbortedError
+from ottla.client.errors import RecordsFailedError, TransactionAbortedError
 from ottla.client.producer.producer import Producer
 from ottla.coordinator.transactions.requests import EndTransaction
 from ottla.model.errors import (
@@ -141,6 +141,8 @@ async def test_transaction_that_is_open_when_the_producer_stops_is_aborted(
     async with producer_of(cluster) as producer:
         await producer.begin_transaction()
         await producer.send_and_wait("web", b"never")
+        with pytest.raises(RecordsFailedError):
+            await producer.stop()
 
     assert cluster.topics["web"][0].open_transactions == {}
     assert committed(cluster) == []
