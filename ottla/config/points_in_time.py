@@ -18,6 +18,8 @@ from ottla.config.quantities import DURATION, duration_ms_of
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 MILLISECOND: Final = timedelta(milliseconds=1)
 
+NOW: Final = "now"
+
 PLAUSIBLE_MS: Final = range(10**11, 10**13)
 """From 1973 to 2286. Seconds and microseconds of those years are outside this range."""
 
@@ -28,6 +30,11 @@ _COUNTER_MAX: Final = 10**8
 """Smaller numbers are too small for the seconds of a plausible time."""
 
 _COMPACT_DATE: Final = re.compile(r"(19[7-9][0-9]|20[0-9]{2})" + r"([0-9]{2})" * 2 + r"([0-9]*)")
+_ONE_DIGIT: Final = re.compile(r"(?<=[-T _])(?=[0-9](?:[-:T _]|$))", re.IGNORECASE)
+_DAY_AND_HOUR: Final = re.compile(
+    r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([T _][0-9]{1,2}:)?", re.IGNORECASE
+)
+
 _COMPACT_CLOCK_DIGITS: Final = (0, 2, 4, 6, 9)
 _ISO: Final = re.compile(
     r"(?P<day>\d{4}-?(\d\d-?\d\d|W\d\d(-?\d)?))"
@@ -43,19 +50,22 @@ _DIGITS: Final = re.compile(r"[0-9]{1,20}")
 def timestamp_of(text: str, *, now_ms: int) -> int:
     """Return the milliseconds since 1970 that ``text`` means.
 
-    It is ``1h30m`` (so long ago), a number of milliseconds, or ISO 8601 (local without a zone).
+    It is ``now``, ``1h30m`` (so long ago), a number of milliseconds, or ISO 8601 (local without a
+    zone).
     """
     text = text.strip()
+    if text.lower() == NOW:
+        return now_ms
     if DURATION.fullmatch(text):
         return max(0, now_ms - duration_ms_of(text))
     if _DIGITS.fullmatch(text):
         return plausible_ms(int(text))
-    moment = iso_moment_of(text)
+    moment = typed_moment_of(text)
     if moment is not None and EPOCH.year - 1 <= moment.year < datetime.max.year:  # noqa: DTZ901
         moment = in_zone(moment, None)
     if moment is None or moment.tzinfo is None or moment < EPOCH:
         raise ValueError(
-            f"{text!r} is not a valid time; specify a duration (90s, 1h30m or 7d ago), "
+            f"{text!r} is not a valid time; specify now, a duration (90s, 1h30m or 7d ago), "
             "milliseconds since 1970, or a time such as 2026-01-31T12:00:00Z"
         )
     return (moment - EPOCH) // MILLISECOND
@@ -84,9 +94,8 @@ def plausible_ms(number: int) -> int:
                 f"{unit}, write {number // per_ms}"
             )
     if 0 < number < PLAUSIBLE_MS.start:
-        exactly = (EPOCH + number * MILLISECOND).isoformat(timespec="milliseconds")
         raise ValueError(
-            f"{number} milliseconds since 1970 is {exactly.replace('+00:00', 'Z')}; if you meant "
+            f"{number} milliseconds since 1970 is {iso_text_of(number)}; if you meant "
             "that time, write it that way"
         )
     raise ValueError(f"{number} milliseconds since 1970 is not a time between 1970 and 2286")
@@ -108,6 +117,22 @@ def iso_moment_of(text: str) -> datetime | None:
         with suppress(ValueError):
             return datetime.fromisoformat(f"{found['day']}T{found['clock'] or '00'}{zone}")
     return None
+
+
+def typed_moment_of(text: str) -> datetime | None:
+    """Like :func:`iso_moment_of`, but month, day and hour may have one digit, as people write."""
+    if found := _DAY_AND_HOUR.match(text):
+        text = _ONE_DIGIT.sub("0", found[0]) + text[found.end() :]
+    return iso_moment_of(text)
+
+
+def iso_text_of(timestamp_ms: int) -> str | None:
+    """Return a time in UTC such as ``2026-01-31T12:00:00.000Z``; ``None`` after the year 9999."""
+    try:
+        moment = EPOCH + timestamp_ms * MILLISECOND
+    except OverflowError:
+        return None
+    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def in_zone(moment: datetime, zone: tzinfo | None) -> datetime:

@@ -8,6 +8,9 @@ it shares its event loop (:mod:`ottla.console.pace`).
     | not searched | block | block | searched |        backwards, the newest first
                    ^ the next call ends here
 
+Progress is an offset per partition, and a call returns exactly the matches that it has passed.
+Timestamps may be in any order, so they only interleave the partitions.
+
 Logs can only be read forwards, so a backward search reads whole blocks. A block that turns out to
 be too large is read again as a smaller one. So is one whose records take too long to decode with
 their schemas, which is slower by far than searching bytes.
@@ -15,21 +18,25 @@ their schemas, which is slower by far than searching bytes.
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import accumulate, islice
 from typing import Final, NamedTuple
 
 from ottla.client.admin.logs import Logs
+from ottla.client.admin.pieces import PIECE_BYTES_MAX, Piece
 from ottla.client.schemas.decoder import has_frames
 from ottla.console.decoding import Decoding
 from ottla.console.log_reader import LogReader
 from ottla.console.pace import Pacer
+from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB
 from ottla.record.batch import RecordBatch
 from ottla.record.filters import RecordFilter
 from ottla.record.records import Record, iterate_records, record_bytes
@@ -42,7 +49,7 @@ LOOK_S: Final = 1.5
 RECORDS_AT_ONCE: Final = 500
 """Decoded and matched in one turn: a few milliseconds."""
 
-BLOCK_RECORDS: Final = 4_000
+BLOCK_RECORDS: Final = 500
 """The offsets per partition in the first block of a backward search."""
 
 BLOCK_RECORDS_MAX: Final = 1_000_000
@@ -51,6 +58,14 @@ BLOCK_RECORDS_MAX: Final = 1_000_000
 BLOCK_BYTES_MAX: Final = 32 << 20
 """What a call may have read in vain before it tries a smaller block."""
 
+FIRST_FETCH_BYTES: Final = 64 * KIB
+"""Per partition. A page often needs no more, and each further fetch is larger."""
+
+EMPTY_FETCHES_MAX: Final = 100
+EMPTY_FETCH_PAUSE_S: Final = 0.1
+"""A new leader may not serve the last records yet."""
+
+Places = Mapping[TopicPartition, int]
 
 _ENDED: Final = "ended"
 """A transaction that was either committed or aborted."""
@@ -78,6 +93,7 @@ class Question:
     committed: bool = False
     """Read as a ``read_committed`` consumer."""
     records_max: int = 50
+    """With 0, matches are only counted."""
     decoding: Decoding | None = None
     """Lets the filter see the fields of records with a schema."""
 
@@ -88,65 +104,54 @@ class Found:
 
     rows: Sequence[Row]
     """In the order of the question: forwards by partition, or the newest first."""
-    searched: int
-    """Offsets that were looked at."""
-    left: int
-    """Offsets that were not."""
-    goes_on: Mapping[int, int] = field(default_factory=dict)
-    """By partition, where the next call begins, or ends if it goes backwards. Empty: no more."""
-    undecoded: int = 0
-    """Records that could not be decoded, and so may match unnoticed."""
+    goes_on: Places
+    """Where the next call begins, or ends if it goes backwards."""
+    matched: int = 0
+    """Records that match, up to there."""
+    undecoded: Sequence[tuple[TopicPartition, int]] = ()
+    """The offsets of records up to there that may match, but could not be decoded."""
 
 
 async def read_forwards(
     reader: LogReader,
-    begins: Mapping[TopicPartition, int],
-    ends: Mapping[TopicPartition, int],
+    ranges: Mapping[TopicPartition, range],
     question: Question,
     *,
+    deadline_s: float,
     bytes_max: int | None = None,
 ) -> Found:
-    """Return records from these offsets on, from about ``bytes_max`` of batches at most."""
-    search = _Search(reader, question, {each: (begins[each], ends[each]) for each in begins})
-    deadline_s = time.monotonic() + LOOK_S
+    """Return the first records at these offsets, from about ``bytes_max`` of batches at most."""
+    search = _Search(reader, question, ranges)
     await search.run(records_max=question.records_max, bytes_max=bytes_max, deadline_s=deadline_s)
-    found = [row for rows in search.found.values() for row in rows]
-    rows = await _with_fates(reader, found)
-    rest = search.left
-    return Found(
-        rows,
-        sum(search.positions[each] - begin for each, begin in begins.items()),
-        sum(ends[each] - at for each, at in rest.items()),
-        {each.partition: at for each, at in rest.items()},
-        search.undecoded_count,
-    )
+    rows = await _with_fates(reader, [row for rows in search.found.values() for row in rows])
+    goes_on = {each: min(at, ranges[each].stop) for each, at in search.positions.items()}
+    return Found(rows, goes_on, search.matched, search.undecoded)
 
 
 async def read_backwards(
     reader: LogReader,
     logs: Logs,
-    begins: Mapping[TopicPartition, int],
-    ends: Mapping[TopicPartition, int],
+    ranges: Mapping[TopicPartition, range],
     question: Question,
+    *,
+    deadline_s: float,
 ) -> Found:
-    """Return the newest records between these offsets, the newest first."""
-    deadline_s = time.monotonic() + LOOK_S
+    """Return the last records at these offsets, the newest first."""
     block = BLOCK_RECORDS if question.filter else question.records_max
-    found: list[Row] = []
-    left = {each: end for each, end in ends.items() if end > begins[each]}
-    is_slow, undecoded = False, 0
-    while left and len(found) < question.records_max:
-        ranges = {each: (max(begins[each], end - block), end) for each, end in left.items()}
+    found: dict[TopicPartition, list[Row]] = defaultdict(list)
+    undecoded: list[tuple[TopicPartition, int]] = []
+    begins = {each: offsets.start for each, offsets in ranges.items()}
+    rest = {each: offsets.stop for each, offsets in ranges.items()}
+    is_slow, matched = False, 0
+    while left := {each: range(begins[each], at) for each, at in rest.items() if at > begins[each]}:
+        blocks = {each: offsets[-block:] for each, offsets in left.items()}
         if not question.filter:
-            bounds = {each: range(begins[each], end) for each, end in left.items()}
-            starts = await logs.last_records(bounds, block, with_aborted=not question.committed)
-            ranges |= {each: (start, left[each]) for each, start in starts.items()}
-        search = _Search(reader, question, ranges, floor=None if is_slow else begins)
+            starts = await logs.last_records(left, block, with_aborted=not question.committed)
+            blocks |= {each: range(start, rest[each]) for each, start in starts.items()}
+        search = _Search(reader, question, blocks, floor=None if is_slow else begins)
         began_s = time.monotonic()
-        if not is_slow:
-            search.decoding_s_max = LOOK_S / 4  # which shows the size of a suitable block
-        elif block > 1:
-            search.decoding_s_max = LOOK_S
+        if block > 1:  # The first, shorter limit shows the size of a suitable block.
+            search.decoding_s_max = LOOK_S if is_slow else LOOK_S / 4
         await search.run(bytes_max=BLOCK_BYTES_MAX if block > 1 else None)
         if search.left and search.decoding_s > search.decoding_s_max:
             is_slow, block = True, max(1, min(block // 2, search.decoded_count // len(left)))
@@ -154,28 +159,36 @@ async def read_backwards(
         if search.left:
             block = max(1, block // 8)
             continue
-        found += [row for rows in search.found.values() for row in rows]
-        undecoded += search.undecoded_count
-        rest = search.begins | search.dropped
-        left = {each: end for each, end in rest.items() if end > begins[each]}
-        is_quick = time.monotonic() - began_s < LOOK_S / 8
-        if is_quick and search.bytes_read < BLOCK_BYTES_MAX // 8:
-            block = min(block * 4, BLOCK_RECORDS_MAX)
-        if time.monotonic() > deadline_s:
+        for each, rows in search.found.items():
+            found[each][:0] = rows
+        matched, undecoded = matched + search.matched, undecoded + search.undecoded
+        rest |= search.begins | search.dropped
+        if 0 < question.records_max <= matched or time.monotonic() > deadline_s:
             break
-    found.sort(key=lambda row: (row.record.timestamp_ms, row.record.offset), reverse=True)
-    chosen = found[: question.records_max]
-    # What was read and not chosen comes again.
-    rest = dict(left)
-    for row in found[question.records_max :]:
-        rest[row.topic_partition] = max(rest.get(row.topic_partition, 0), row.record.offset + 1)
+        if time.monotonic() - began_s < LOOK_S / 8 and search.bytes_read < BLOCK_BYTES_MAX // 8:
+            block = min(block * 4, BLOCK_RECORDS_MAX)
+    newest = _newest_first(found)
+    chosen = newest[: question.records_max]
+    for row in reversed(newest[question.records_max :]):  # These come again.
+        rest[row.topic_partition] = row.record.offset + 1
     return Found(
         await _with_fates(reader, chosen),
-        sum(end - rest.get(each, begins[each]) for each, end in ends.items()),
-        sum(end - begins[each] for each, end in rest.items()),
-        {each.partition: end for each, end in rest.items()},
-        undecoded,
+        rest,
+        len(chosen) if question.records_max else matched,
+        [(each, offset) for each, offset in undecoded if offset >= rest[each]],
     )
+
+
+def _newest_first(found: Mapping[TopicPartition, Sequence[Row]]) -> list[Row]:
+    """Interleave partitions. Each keeps its order: a late record counts as its predecessor."""
+    timed = [
+        ((time_ms, row.record.offset, each), row)
+        for each, rows in found.items()
+        for time_ms, row in zip(
+            accumulate((row.record.timestamp_ms for row in rows), max), rows, strict=True
+        )
+    ]
+    return [row for _, row in sorted(timed, reverse=True)]
 
 
 class _Search:
@@ -185,33 +198,33 @@ class _Search:
         self,
         reader: LogReader,
         question: Question,
-        ranges: Mapping[TopicPartition, tuple[int, int]],
+        ranges: Mapping[TopicPartition, range],
         *,
-        floor: Mapping[TopicPartition, int] | None = None,
+        floor: Places | None = None,
     ) -> None:
         """With a ``floor``, begin with the whole batch that a range begins in, down to there."""
         self._reader = reader
         self._question = question
-        self._ends = {each: end for each, (_, end) in ranges.items()}
+        self._ends = {each: offsets.stop for each, offsets in ranges.items()}
         self._pacer = Pacer()
-        wanted = question.filter
-        self._decoding = question.decoding if wanted.key or wanted.text or wanted.field else None
+        self._decoding = question.decoding if question.filter.needs_decoding else None
         self._deadline_s = math.inf
+        self._records_max = 0
         self._floor = floor
-        self.begins = {each: begin for each, (begin, _) in ranges.items()}
-        self.positions = {each: begin for each, (begin, _) in ranges.items()}
+        self.begins = {each: offsets.start for each, offsets in ranges.items()}
+        self.positions = dict(self.begins)
         self.found: dict[TopicPartition, deque[Row]] = {
             each: deque(maxlen=question.records_max) for each in ranges
         }
         self.dropped: dict[TopicPartition, int] = {}
         """The offset after the newest match that later matches displaced."""
+        self.matched = 0
+        self.undecoded: list[tuple[TopicPartition, int]] = []
         self.bytes_read = 0
         self.decoded_count = 0
         self.decoding_s = 0.0
         self.decoding_s_max = math.inf
         """The search ends when it has spent this long on records with a schema."""
-        self.undecoded_count = 0
-        self._count = 0
 
     @property
     def left(self) -> dict[TopicPartition, int]:
@@ -219,83 +232,106 @@ class _Search:
         return {each: at for each, at in self.positions.items() if at < self._ends[each]}
 
     async def run(
-        self,
-        *,
-        records_max: int | None = None,
-        bytes_max: int | None = None,
-        deadline_s: float = math.inf,
+        self, *, records_max: int = 0, bytes_max: int | None = None, deadline_s: float = math.inf
     ) -> None:
         """Read to the end, or up to one of these bounds."""
-        self._deadline_s = deadline_s
+        self._records_max, self._deadline_s = records_max, deadline_s
+        share_bytes, empty_fetches = FIRST_FETCH_BYTES, 0
         while left := self.left:
-            pieces = await self._reader.read(left, committed=self._question.committed)
+            pieces = await self._reader.read(
+                left, committed=self._question.committed, partition_bytes_max=share_bytes
+            )
+            share_bytes = min(4 * share_bytes, PIECE_BYTES_MAX)
             for each, piece in pieces.items():
-                for batch in piece.batches:
-                    self.bytes_read += len(batch.view)
-                    if await self._has_enough(each, batch, piece.last_stable_offset, records_max):
-                        return
-                    self.positions[each] = max(self.positions[each], batch.header.next_offset)
-                    if time.monotonic() > deadline_s:
-                        return
-                # Compacted records, and those of aborted transactions, leave only their offsets.
-                self.positions[each] = max(self.positions[each], piece.next_offset)
-            if self.left == left:
-                # Open transactions, for a reader of committed records; or a log that shrank.
-                self.positions |= self._ends
+                if await self._has_enough_in(each, piece):
+                    return
             if bytes_max is not None and self.bytes_read > bytes_max:
                 return
+            if self.left != left:
+                empty_fetches = 0
+            elif time.monotonic() > deadline_s:
+                return
+            elif (empty_fetches := empty_fetches + 1) < EMPTY_FETCHES_MAX:
+                await asyncio.sleep(EMPTY_FETCH_PAUSE_S)
+            else:
+                each, at = min(left.items())
+                raise RequestTimedOutError(f"the broker sent no records of {each} at {at}; retry")
 
-    async def _has_enough(
-        self, each: TopicPartition, batch: RecordBatch, stable: int, records_max: int | None
-    ) -> bool:
+    async def _has_enough_in(self, each: TopicPartition, piece: Piece) -> bool:
+        wanted, is_decoding = self._question.filter, self._decoding is not None
+        began_s = time.perf_counter()
+        for batch in piece.batches:
+            header = batch.header
+            if header.base_offset >= self._ends[each]:
+                break
+            self.bytes_read += len(batch.view)
+            if self._floor is not None and header.base_offset < self.positions[each]:
+                # The batch is decoded anyway; the next block need not decode it again.
+                begin = max(self._floor[each], header.base_offset)
+                self.begins[each] = self.positions[each] = begin
+            may_match = not header.is_control and (
+                not wanted or wanted.may_be_in(record_bytes(batch), decoding=is_decoding)
+            )
+            await self._pacer.worked(time.perf_counter() - began_s)
+            if may_match and await self._has_enough(each, batch, piece.last_stable_offset):
+                return True
+            self.positions[each] = max(self.positions[each], header.next_offset)
+            if time.monotonic() > self._deadline_s:
+                return True
+            began_s = time.perf_counter()
+        # Compacted records, and those of aborted transactions, leave only their offsets.
+        self.positions[each] = max(self.positions[each], piece.next_offset)
+        return False
+
+    async def _has_enough(self, each: TopicPartition, batch: RecordBatch, stable: int) -> bool:
         """Look through a batch, some records at a time: the event loop is shared."""
-        if self._floor is not None and batch.header.base_offset < self.positions[each]:
-            # The batch is decoded anyway; the next block need not decode it again.
-            begin = max(self._floor[each], batch.header.base_offset)
-            self.begins[each] = self.positions[each] = begin
         wanted, begin, end = self._question.filter, self.positions[each], self._ends[each]
-        began_s = time.thread_time()
-        if batch.header.is_control or (
-            wanted
-            and not wanted.may_be_in(record_bytes(batch), decoding=self._decoding is not None)
-        ):
-            await self._pacer.worked(time.thread_time() - began_s)
-            return False
 
         def keep(record: Record) -> bool:
             """Keep a match, and return whether there are enough."""
-            self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
-            return self._count == records_max
+            self.matched += 1
+            if self._question.records_max:
+                self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
+            return self.matched == self._records_max
 
-        records = iterate_records(batch)
+        began_s, records = time.perf_counter(), iterate_records(batch)
         while some := list(islice(records, RECORDS_AT_ONCE)):
             inside = [record for record in some if begin <= record.offset < end]
             if self._decoding is not None and has_frames(inside):
-                await self._pacer.worked(time.thread_time() - began_s)
-                last = await self._look_decoding(self._decoding, inside, keep)
+                await self._pacer.worked(time.perf_counter() - began_s)
+                last = await self._look_decoding(self._decoding, each, inside, keep)
             else:
                 last = next((one for one in inside if wanted.matches(one) and keep(one)), None)
                 if last is None:
-                    await self._pacer.worked(time.thread_time() - began_s)
+                    await self._pacer.worked(time.perf_counter() - began_s)
             if last is not None:
                 self.positions[each] = last.offset + 1
                 return True
-            began_s = time.thread_time()
+            if some[-1].offset >= end:
+                break
+            began_s = time.perf_counter()
         return False
 
     async def _look_decoding(
-        self, decoding: Decoding, records: Sequence[Record], keep: Callable[[Record], bool]
+        self,
+        decoding: Decoding,
+        each: TopicPartition,
+        records: Sequence[Record],
+        keep: Callable[[Record], bool],
     ) -> Record | None:
         """Keep the records that match when decoded; return the one after which the search ends."""
+        wanted = self._question.filter
         async with aclosing(decoding.decode_each(records)) as results:
             for record in records:
                 began_s, began_work_s = time.monotonic(), time.thread_time()
                 decoded = await anext(results)
-                is_selected = decoded.matches(record, self._question.filter)
+                is_selected = decoded.matches(record, wanted)
                 await self._pacer.worked(time.thread_time() - began_work_s)
                 self.decoding_s += time.monotonic() - began_s
                 self.decoded_count += 1
-                self.undecoded_count += decoding.has_failed(decoded)
+                is_in_doubt = not is_selected and decoding.has_failed(decoded)
+                if is_in_doubt and decoded.could_match(record, wanted):
+                    self.undecoded.append((each, record.offset))
                 if (is_selected and keep(record)) or self._is_out_of_time():
                     return record
         return None
@@ -307,8 +343,6 @@ class _Search:
         found = self.found[row.topic_partition]
         if len(found) == found.maxlen:
             self.dropped[row.topic_partition] = found[0].record.offset + 1
-        else:
-            self._count += 1
         found.append(row)
 
     def _fate(self, batch: RecordBatch, offset: int, stable: int) -> str:

@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.client.addresses import GRPC_PORT_DEFAULT, Address
+from ottla.config.points_in_time import iso_text_of
+from ottla.record.filters import RecordFilter
 
 FILTERS: Final = {
     "key": "--key",
@@ -36,50 +38,59 @@ def program_for(addresses: Sequence[Address], user: str, tls_arguments: Sequence
 
 
 def consume_record(
-    program: Sequence[str], topic: str, partition: int, offset: int, registry_url: str = ""
+    program: Sequence[str],
+    topic: str,
+    partition: int,
+    offset: int,
+    registry_url: str = "",
+    *,
+    is_committed: bool = True,
 ) -> str:
     """Return the command that prints one record, with its key and headers."""
     place = ["--partition", str(partition), "--offset", str(offset), "--max", "1", "--json"]
+    if not is_committed:  # or the command would print a later record
+        place.append("--read-uncommitted")
     return _consume(program, topic, place + registry_option(registry_url))
 
 
-def consume_selection(
+def selection_commands(
     program: Sequence[str],
     topic: str,
     asked: Mapping[str, str],
+    wanted: RecordFilter,
     *,
     newest: int,
-    partitions: int,
     registry_url: str = "",
-) -> str:
-    """Return the command that prints what a page of records shows, and what comes after it.
+) -> tuple[str, str]:
+    """Return the command that prints what a page of records selects, and one that exports it.
 
-    ``asked`` has the parameters of the page's address.
+    ``asked`` has the parameters of the page's address, and ``wanted`` the times that they mean.
     """
-    begin, partition = asked["from"], asked["partition"]
-    filters = [f"{option}={asked[name]}" for name, option in FILTERS.items() if asked[name]]
+    begin = asked["from"]
+    options = ["--partition", asked["partition"]] if asked["partition"] else []
+    options += [f"{option}={asked[name]}" for name, option in FILTERS.items() if asked[name]]
     if asked["find"] and not asked["case"]:
-        filters.append("--ignore-case")
-    if asked["until"]:
-        filters.append(f"--until={asked['until']}")
-    options = ["--partition", partition] if partition else []
-    if begin == "start" or (filters and not begin):
-        options.append("--from-beginning")
-    elif is_offset(begin):
-        options += ["--offset", begin]
-    elif begin:
-        options.append(f"--from-timestamp={begin}")
-    else:
-        options += ["--offset", f"-{newest}"]
-    options += filters
+        options.append("--ignore-case")
+    if wanted.until_ms is not None:
+        options.append(f"--until={_time(wanted.until_ms)}")
+    if asked["uncommitted"]:
+        options.append("--read-uncommitted")
     options += registry_option(registry_url)
-    if not is_offset(begin) or partition:
-        return _consume(program, topic, options)
-    # Each partition has its own offsets, and the command takes one.
-    if partitions == 1:
-        return _consume(program, topic, ["--partition", "0", *options])
-    command = _consume([*program], topic, options, before='--partition "$partition" ')
-    return f"for partition in $(seq 0 {partitions - 1}); do {command}; done"
+    if wanted.since_ms is not None:
+        start = [f"--from-timestamp={_time(wanted.since_ms)}"]
+    else:
+        start = ["--offset", begin] if is_offset(begin) else ["--from-beginning"]
+    shown = start if begin or wanted else ["--offset", f"-{newest}"]
+    output = [f"--columns={asked['columns']}"] if asked["columns"] else []
+    output.append(f"--output={topic}.csv")
+    return (
+        _consume(program, topic, [*shown, *options]),
+        _consume(program, topic, [*start, *options, *output]),
+    )
+
+
+def _time(timestamp_ms: int) -> str:
+    return iso_text_of(timestamp_ms) or str(timestamp_ms)
 
 
 def is_offset(begin: str) -> bool:
@@ -92,8 +103,8 @@ def registry_option(url: str) -> list[str]:
     return ["--schema-registry", url] if url else []
 
 
-def _consume(program: Sequence[str], topic: str, options: Sequence[str], before: str = "") -> str:
+def _consume(program: Sequence[str], topic: str, options: Sequence[str]) -> str:
     command = shlex.join([*program, "consume"])
     if topic.startswith("-"):
-        return f"{command} {before}{shlex.join(options)} -- {topic}"
-    return f"{command} {topic} {before}{shlex.join(options)}"
+        return f"{command} {shlex.join(options)} -- {topic}"
+    return f"{command} {topic} {shlex.join(options)}"

@@ -63,11 +63,7 @@ class Decoding:
 
     def has_failed(self, decoded: DecodedRecord) -> bool:
         """Return whether a part stays undecoded, other than data that may only look framed."""
-        return any(
-            part.schema_type is not None or part.is_forbidden or self._decoder.failure is not None
-            for part in (decoded.key, decoded.value)
-            if part is not None and part.json is None
-        )
+        return bool(self._decoder.problem_of(decoded))
 
 
 def _for_row(part: Decoded | None) -> Decoded | None:

@@ -1,12 +1,14 @@
 """Downloads all records that a search selects, as CSV or JSON lines.
 
 The file is complete before its first byte is sent. So a failure is an error page, and a transfer
-that breaks off lacks bytes that the response has announced. Larger results are for ``ottla sql``.
+that breaks off lacks bytes that the response has announced. Larger results are for
+``ottla consume --output``, which writes the same file.
 """
 
 from __future__ import annotations
 
 import asyncio
+import io
 import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import aclosing
@@ -16,13 +18,19 @@ from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from ottla.client.admin.logs import Logs
-from ottla.console.browsing import Found, Question, read_forwards
+from ottla.client.schemas.record_files import (
+    FILES,
+    JsonLinesFile,
+    cells_of,
+    check_decoded,
+    undecided,
+)
+from ottla.console.browsing import LOOK_S, Found, Question, read_forwards
 from ottla.console.clients import Clients
-from ottla.console.columns import columns_in
+from ottla.console.decoding import Decoding
 from ottla.console.pace import Pacer
 from ottla.console.page import Page
-from ottla.console.record_files import CsvFile, JsonLinesFile, cells_of
-from ottla.console.selection import ASKED, chosen_partitions, filter_of, offsets_from, since_ms
+from ottla.console.selection import selection_of
 from ottla.model.errors import (
     InvalidRequestError,
     OffsetOutOfRangeError,
@@ -31,9 +39,8 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
-from ottla.model.wording import as_size, counted
-
-FILES: Final = {"csv": CsvFile, "jsonl": JsonLinesFile}
+from ottla.model.wording import as_size
+from ottla.record.columns import columns_in
 
 DOWNLOADS_MAX: Final = 2
 """At a time, per broker, because each is in its memory."""
@@ -43,7 +50,7 @@ DOWNLOAD_S_MAX: Final = 300
 _RECORDS_PER_READ: Final = 5_000
 _BYTES_PER_READ: Final = 4 * MIB
 _BYTES_PER_WRITE: Final = 128 * KIB
-_REMEDY: Final = "narrow the search, or use the 'ottla sql' command that its page shows"
+_REMEDY: Final = "narrow the search, or use the command for an export that its page shows"
 
 
 async def download_records(page: Page) -> Response:
@@ -55,7 +62,7 @@ async def download_records(page: Page) -> Response:
         raise ThrottlingQuotaExceededError(
             f"this broker is already serving {DOWNLOADS_MAX} downloads; retry when one has finished"
         )
-    file = FILES[suffix](columns_in(page.asked("columns")))
+    file = FILES[suffix](io.BytesIO(), columns_in(page.asked("columns")))
     clients.downloads += 1
     try:
         await _gather(page, file)
@@ -67,61 +74,48 @@ async def download_records(page: Page) -> Response:
 
 
 async def _gather(page: Page, file: JsonLinesFile) -> None:
-    topic, reader = page.path("topic"), await page.admin()
-    asked = {name: page.asked(name) for name in ASKED}
-    (described,) = await reader.describe_topics([topic])
-    logs = Logs(reader, [described])
-    bounds = await logs.bounds(
-        chosen_partitions(topic, len(described.partitions), asked["partition"])
-    )
-    begins, first_ms = await offsets_from(logs, asked["from"], bounds), since_ms(asked["from"])
-    logs.check()
+    selection = await selection_of(page)
+    selection.logs.check()
     decoding = await page.decoding()
-    question = Question(filter_of(asked), bool(asked["committed"]), _RECORDS_PER_READ, decoding)
+    question = Question(selection.wanted, selection.committed, _RECORDS_PER_READ, decoding)
     deadline_s = time.monotonic() + DOWNLOAD_S_MAX
-    for partition in sorted(begins):
-        offset: int | None = begins[partition]
-        end = {partition: bounds[partition].stop}
-        while offset is not None and offset < end[partition]:
+    for partition, offsets in sorted(selection.ranges.items()):
+        offset = offsets.start
+        while offset < offsets.stop:
             if time.monotonic() > deadline_s:
                 raise RequestTimedOutError(f"the search took over {DOWNLOAD_S_MAX} s; {_REMEDY}")
             found = await read_forwards(
-                await page.admin(), {partition: offset}, end, question, bytes_max=_BYTES_PER_READ
+                await page.admin(),
+                {partition: range(offset, offsets.stop)},
+                question,
+                deadline_s=time.monotonic() + LOOK_S,
+                bytes_max=_BYTES_PER_READ,
             )
-            await _add(page, file, found, question, first_ms)
-            await _check_retained(logs, partition, offset)
-            offset = found.goes_on.get(partition.partition)
-    if (await reader.describe_topics([topic]))[0].topic_id != described.topic_id:
-        raise OffsetOutOfRangeError(f"topic {topic} was recreated during the download; retry")
+            await _add(page, file, found, decoding)
+            await _check_retained(selection.logs, partition, offset)
+            offset = found.goes_on[partition]
+    topic = selection.topic
+    if (await (await page.admin()).describe_topics([topic.name]))[0].topic_id != topic.topic_id:
+        raise OffsetOutOfRangeError(f"topic {topic.name} was recreated during the download; retry")
 
 
-async def _add(
-    page: Page, file: JsonLinesFile, found: Found, question: Question, first_ms: int | None
-) -> None:
-    decoding, pacer, bytes_max = question.decoding, Pacer(), page.clients.download_bytes_max
-    assert decoding is not None
-    rows = [row for row in found.rows if first_ms is None or row.record.timestamp_ms >= first_ms]
-    async with aclosing(decoding.decode_each([row.record for row in rows])) as results:
-        for row in rows:
+async def _add(page: Page, file: JsonLinesFile, found: Found, decoding: Decoding) -> None:
+    pacer, bytes_max = Pacer(), page.clients.download_bytes_max
+    if found.undecoded:
+        raise decoding.failure or undecided(*found.undecoded[0])
+    async with aclosing(decoding.decode_each([row.record for row in found.rows])) as results:
+        for row in found.rows:
             began_s = time.thread_time()
             decoded = await anext(results)
-            for part in (decoded.key, decoded.value):
-                if part is not None and part.is_forbidden:
-                    raise InvalidRequestError(f"{part.problem}; the records cannot be decoded")
-            file.add(cells_of(row, decoded, file.chosen))
+            check_decoded(decoded, decoding.failure)
+            place = row.partition, row.record.offset
+            file.add(cells_of(place, row.record, decoded, file.chosen, row.fate))
             if file.size_bytes > bytes_max:
                 raise InvalidRequestError(
                     f"the records take more than {as_size(bytes_max)}, the limit of a download; "
                     + _REMEDY
                 )
             await pacer.worked(time.thread_time() - began_s)
-    if decoding.failure is not None:
-        raise decoding.failure
-    if found.undecoded:
-        raise InvalidRequestError(
-            f"{counted(found.undecoded, 'record')} could not be decoded, so matches could be "
-            "missing; download without a condition on text, key or field, or choose other offsets"
-        )
 
 
 async def _check_retained(logs: Logs, partition: TopicPartition, offset: int) -> None:

@@ -6,11 +6,12 @@ another partition would lose its order, and a tombstone there would delete nothi
 
 from __future__ import annotations
 
+import time
 from typing import Final
 
 from ottla.client.admin.logs import Logs
 from ottla.client.partitioners import crc32_partitioner, partitioner_of
-from ottla.console.browsing import PARTITIONS_READ_MAX, Question, Row, read_backwards
+from ottla.console.browsing import LOOK_S, PARTITIONS_READ_MAX, Question, Row, read_backwards
 from ottla.console.log_reader import LogReader
 from ottla.model.errors import TopicAuthorizationError
 from ottla.record.filters import RecordFilter
@@ -31,12 +32,12 @@ async def partition_of(reader: LogReader, topic: str, key: bytes | None) -> int 
     if not 1 < len(partitions) <= PARTITIONS_READ_MAX:
         return None
     bounds = await logs.bounds(partitions)
-    begins = {each: offsets.start for each, offsets in bounds.items()}
-    ends = {each: offsets.stop for each, offsets in bounds.items()}
 
     async def newest(wanted: RecordFilter, count: int) -> list[Row]:
         question = Question(wanted, records_max=count)
-        return list((await read_backwards(reader, logs, begins, ends, question)).rows)
+        deadline_s = time.monotonic() + LOOK_S
+        found = await read_backwards(reader, logs, bounds, question, deadline_s=deadline_s)
+        return list(found.rows)
 
     try:
         if found := await newest(RecordFilter(key=f"0x{key.hex()}"), 1):

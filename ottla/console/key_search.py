@@ -23,7 +23,17 @@ from ottla.schemas.codec.framing import frame_of
 INDEX_TIMEOUT_S: Final = 4.0
 """Then the topic is scanned, which needs no index and waits for no transaction."""
 
-_NEED_SCAN: Final = ("find", "header", "field", "from", "until", "after", "searched", "scan")
+_NEED_SCAN: Final = (
+    "find",
+    "header",
+    "field",
+    "from",
+    "until",
+    "after",
+    "searched",
+    "scan",
+    "uncommitted",
+)
 
 
 class KeySearch(NamedTuple):
@@ -71,8 +81,8 @@ async def _search(
     if example is not None and frame_of(example.key, example.headers, "key"):
         return None
     rows = [row for row in rows if row.topic_partition in partitions]
-    older = {row.partition: row.record.offset + 1 for row in rows[records_max:]}
-    found = Found(rows[:records_max], searched=0, left=0, goes_on=older)
+    older = {row.topic_partition: row.record.offset + 1 for row in rows[records_max:]}
+    found = Found(rows[:records_max], older)
     return KeySearch(found, has_history, example.key if example else None)
 
 

@@ -34,6 +34,13 @@ class LogReader(Admin):
         *,
         committed: bool = False,
         bytes_max: int = PIECE_BYTES_MAX,
+        partition_bytes_max: int = 0,
     ) -> dict[TopicPartition, Piece]:
         """See :func:`~ottla.client.admin.pieces.read_pieces`."""
-        return await read_pieces(self, begins, committed=committed, bytes_max=bytes_max)
+        return await read_pieces(
+            self,
+            begins,
+            committed=committed,
+            bytes_max=bytes_max,
+            partition_bytes_max=partition_bytes_max,
+        )

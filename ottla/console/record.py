@@ -13,6 +13,7 @@ from ottla.client.schemas.decoder import Decoded
 from ottla.console.browsing import Question, Row, read_forwards
 from ottla.console.commands import consume_record
 from ottla.console.key_partition import partition_of
+from ottla.console.log_reader import LogReader
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
 from ottla.console.text import Shown, form_of, shown_as
@@ -35,7 +36,7 @@ ENDINGS: Final = {"JSON": "json", "text": "txt", "bytes": "bin"}
 
 async def record_page(page: Page) -> Response:
     """Show one record."""
-    row = await _record(page)
+    row, step = await _record_or_neighbour(page)
     value = row.record.value
     decoded = await (await page.decoding()).decode(row.record)
     value_json = decoded.value.json if decoded.value else None
@@ -54,6 +55,7 @@ async def record_page(page: Page) -> Response:
         record=row.record,
         decoded=decoded,
         matches=matches_in(page),
+        failed_step=step,
         can_delete_key=row.record.key is not None
         and value is not None
         and await _is_compacted(page),
@@ -67,6 +69,7 @@ async def record_page(page: Page) -> Response:
             row.partition,
             row.record.offset,
             await page.clients.other_registry_url(),
+            is_committed=not row.fate,
         ),
     )
 
@@ -150,32 +153,45 @@ async def _destination(page: Page, row: Row, target: str, given: str) -> int | N
 
 
 async def _record(page: Page) -> Row:
-    topic, partition = page.path("topic"), number_in("partition", page.path("partition"))
-    offset = number_in("offset", page.path("offset"))
-    each = TopicPartition(topic, partition)
-    admin = await page.admin()
-    if step := page.asked("step"):
-        offset = await _neighbour(admin, each, offset, is_next=step == "next")
-    found = await read_forwards(admin, {each: offset}, {each: offset + 1}, Question(records_max=1))
+    return await _record_at(await page.admin(), *_place(page))
+
+
+async def _record_or_neighbour(page: Page) -> tuple[Row, str]:
+    """Return the record that ``step`` leads to; if there is none, this record and the step."""
+    admin, (partition, offset), step = await page.admin(), _place(page), page.asked("step")
+    if step:
+        found = await _neighbour(admin, partition, offset, is_next=step == "next")
+        offset, step = (offset, step) if found is None else (found, "")
+    return await _record_at(admin, partition, offset), step
+
+
+def _place(page: Page) -> tuple[TopicPartition, int]:
+    partition, offset = (number_in(name, page.path(name)) for name in ("partition", "offset"))
+    return TopicPartition(page.path("topic"), partition), offset
+
+
+async def _record_at(reader: LogReader, partition: TopicPartition, offset: int) -> Row:
+    ranges = {partition: range(offset, offset + 1)}
+    found = await read_forwards(reader, ranges, Question(records_max=1), deadline_s=0)  # one batch
     if not found.rows:
         raise OffsetOutOfRangeError(
-            f"there is no record at offset {offset} of {topic}-{partition}: it was deleted, "
+            f"there is no record at offset {offset} of {partition}: it was deleted, "
             "is a transaction marker, or has not been written yet"
         )
     return found.rows[0]
 
 
-async def _neighbour(admin: Admin, partition: TopicPartition, offset: int, *, is_next: bool) -> int:
+async def _neighbour(
+    admin: Admin, partition: TopicPartition, offset: int, *, is_next: bool
+) -> int | None:
     """Return the offset of the next or the previous record, skipping offsets that have none."""
     logs = await Logs.of(admin, [partition.topic])
     bounds = (await logs.bounds([partition])).get(partition, range(0))
-    ranges = {partition: range(offset + 1, bounds.stop) if is_next else range(bounds.start, offset)}
+    after = range(max(bounds.start, offset + 1), bounds.stop)
+    ranges = {partition: after if is_next else range(bounds.start, min(bounds.stop, offset))}
     if not is_next:
         starts = await logs.last_records(ranges, 1, with_aborted=True)
-        ranges = {each: range(start, offset) for each, start in starts.items()}
+        ranges = {each: range(start, ranges[each].stop) for each, start in starts.items()}
     counts = await logs.count(ranges, with_aborted=True)
     logs.check()
-    if (found := counts[partition].first_offset) is None:
-        side = "after" if is_next else "before"
-        raise OffsetOutOfRangeError(f"{partition} has no record {side} offset {offset}")
-    return found
+    return counts[partition].first_offset

@@ -1,90 +1,116 @@
 """The Records tab of a topic: browse, search, follow and produce.
 
-The parameter ``at`` is where a search continues, and ``after`` is where following continues. Both
-list offsets by partition, ``0:17,2:5``, so the broker keeps no state for a reader.
+The parameter ``after`` is where following continues. If more records have arrived than a request
+lists, a row marks the gap, and links to the pages that have them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 
 from starlette.responses import Response
 
-from ottla.client.admin.logs import Logs
-from ottla.console.browsing import (
-    Found,
-    Question,
-    read_backwards,
-    read_forwards,
-)
 from ottla.console.columns import ListedColumns
-from ottla.console.commands import consume_selection
+from ottla.console.commands import selection_commands
 from ottla.console.key_partition import partition_of
-from ottla.console.key_search import search_index
+from ottla.console.key_search import KeySearch, search_index
 from ottla.console.markup import Matches, matches_of
-from ottla.console.page import Page, number_in, places_in, places_text
-from ottla.console.queries import export_command
-from ottla.console.selection import ASKED, Places, chosen_partitions, filter_of, offsets_from
+from ottla.console.page import Page, address, number_in
+from ottla.console.search import Search, text_of
+from ottla.console.selection import Selection, selection_of
 from ottla.console.topics import summary_of
 from ottla.model.errors import InvalidRequestError
-from ottla.model.ids import TopicPartition
 
 RECORDS_SHOWN: Final = 50
 
-UNORDERED_OFFSETS: Final = 2_000
-"""Searched beyond the first record after the end time, because timestamps may be out of order."""
+RECORDS_FOLLOWED: Final = 200
+"""Per request of a list that follows the topic."""
 
 
 async def records_page(page: Page) -> Response:
     """Show the newest records, or those from an offset or a time on."""
-    topic, reader = page.path("topic"), await page.admin()
-    asked = {name: page.asked(name) for name in ASKED}
-    (described,) = await reader.describe_topics([topic])
-    count, logs = len(described.partitions), Logs(reader, [described])
-    chosen = chosen_partitions(topic, count, asked["partition"])
-    bounds = await logs.bounds(chosen)
-    wanted, columns = filter_of(asked), ListedColumns(asked["columns"])
-    if wanted.until_ms is not None:
-        later = await logs.offsets_at(bounds, min(wanted.until_ms + 1, (1 << 63) - 1))
-        bounds = {
-            each: range(bounds[each].start, min(bounds[each].stop, at + UNORDERED_OFFSETS))
-            for each, at in later.items()
-        }
-    decoding = await page.decoding()
-    question = Question(wanted, bool(asked["committed"]), RECORDS_SHOWN, decoding)
-    after = places_in(page.asked("after"), topic)
-    indexed = await search_index(page, chosen, RECORDS_SHOWN)
-    found = indexed.found if indexed else await _find(page, logs, bounds, question, after)
-    tail = after | {each: offsets.stop for each, offsets in bounds.items()}
-    program = await page.clients.program(page.user)
-    registry_url = await page.clients.other_registry_url()
+    selection, decoding = await selection_of(page), await page.decoding()
+    topic, asked = selection.topic.name, selection.asked
+    columns = ListedColumns(asked["columns"])
+    search = Search(page, selection, await page.admin(), decoding)
+    is_following = bool(search.after) and not page.asked("at")
+    indexed = await search_index(page, selection.partitions, RECORDS_SHOWN)
+    if indexed:
+        rows = indexed.found.rows
+    elif page.asked("count"):
+        rows = []
+    else:
+        rows = await search.next_rows(RECORDS_FOLLOWED if is_following else RECORDS_SHOWN)
+    if selection.wanted and not indexed and not is_following:
+        await search.count()
+    command, export = selection_commands(
+        await page.clients.program(page.user),
+        topic,
+        asked,
+        selection.wanted,
+        newest=RECORDS_SHOWN,
+        registry_url=await page.clients.other_registry_url(),
+    )
     return await page.render(
         "records.html",
         topic=topic,
-        summary=await summary_of(page, described),
-        count=count,
-        rows=found.rows,
-        decoded=await decoding.decode_list([row.record for row in found.rows], columns.add),
+        summary=await summary_of(page, selection.topic),
+        count=len(selection.topic.partitions),
+        rows=rows,
+        decoded=await decoding.decode_list([row.record for row in rows], columns.add),
         columns=columns,
         registry_failure=decoding.failure,
         needs_login=await page.needs_registry_login(decoding.failure),
-        undecoded=page.asked_number("undecoded", 0, most=1 << 62) + found.undecoded,
-        unavailable=logs.errors,
-        searched=page.asked_number("searched", 0, most=1 << 62) + found.searched,
-        left=found.left,
+        unavailable=selection.logs.errors,
+        selection=selection,
         asked=asked,
+        search=search,
         matches=matches_in(page),
         indexed=indexed,
-        is_search=bool(wanted),
-        at=places_text(found.goes_on),
-        tail=places_text({each.partition: end for each, end in tail.items()}),
-        missed=found.left if after else 0,
-        command=consume_selection(
-            program, topic, asked, newest=RECORDS_SHOWN, partitions=count, registry_url=registry_url
-        ),
-        export=export_command(program, topic, asked, registry_url),
+        indexed_count=page.asked_number("matched", 0, most=1 << 62) + len(rows),
+        is_search=bool(selection.wanted),
+        is_first=not page.asked("at"),
+        is_following=is_following,
+        deleted=_deleted(selection, search) if is_following else 0,
+        further=_further(page, selection, search, indexed),
+        newer=_link(selection, after=_tail(selection, search)),
+        gap=_link(selection, after=page.asked("after"), at=search.at, searched=0),
+        command=command,
+        export=export,
         sent=page.asked("sent"),
+    )
+
+
+def _further(page: Page, selection: Selection, search: Search, indexed: KeySearch | None) -> str:
+    """Return the address that continues the list; empty if it has reached the end."""
+    if indexed:
+        listed = page.asked_number("matched", 0, most=1 << 62) + len(indexed.found.rows)
+        at = text_of(indexed.found.goes_on)
+        return _link(selection, at=at, matched=listed) if at else ""
+    if not search.unlisted and not selection.logs.errors:
+        return ""
+    return _link(selection, after=page.asked("after"), **search.progress)
+
+
+def _link(selection: Selection, **places: object) -> str:
+    topic = selection.topic
+    query = {**selection.pinned, **places, "topic_id": topic.topic_id.hex}
+    return address("topics", topic.name, "records", **query)
+
+
+def _tail(selection: Selection, search: Search) -> str:
+    """Return where following continues. It never moves back, or records would repeat."""
+    ends = {each: offsets.stop for each, offsets in selection.ranges.items()}
+    return text_of(
+        {each: max(ends.get(each, 0), search.after.get(each, 0)) for each in selection.partitions}
+    )
+
+
+def _deleted(selection: Selection, search: Search) -> int:
+    """Return how many offsets were deleted since the last request of a list that follows."""
+    return sum(
+        max(0, offsets.start - search.after.get(each, 0))
+        for each, offsets in selection.ranges.items()
     )
 
 
@@ -94,24 +120,6 @@ def matches_in(page: Page) -> Matches:
     return matches_of(
         page.asked("find"), ignore_case=not page.asked("case"), exact=[page.asked("key"), *values]
     )
-
-
-async def _find(
-    page: Page,
-    logs: Logs,
-    bounds: Mapping[TopicPartition, range],
-    question: Question,
-    after: Places,
-) -> Found:
-    reader, at = await page.admin(), places_in(page.asked("at"), page.path("topic"))
-    begins = {each: max(offsets.start, after.get(each, 0)) for each, offsets in bounds.items()}
-    ends = {each: offsets.stop for each, offsets in bounds.items()}
-    rest = {each: offset for each, offset in at.items() if each in bounds}
-    if after or not page.asked("from"):
-        return await read_backwards(reader, logs, begins, rest if at else ends, question)
-    since = rest if at else await offsets_from(logs, page.asked("from"), bounds)
-    since = {each: min(offset, ends[each]) for each, offset in since.items()}
-    return await read_forwards(reader, since, ends, question)
 
 
 async def send_record(page: Page) -> Response:

@@ -14,8 +14,9 @@ import msgspec
 
 from ottla.model.json_text import indented
 from ottla.model.wording import duration
+from ottla.record.text_search import COLOUR_CODE
 
-_COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
+_COLOUR_CODE: Final = re.compile(COLOUR_CODE)
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 _UNDECODED: Final = re.compile("[\udc80-\udcff]")
 _VISIBLE: Final[dict[int, int | str]] = {
@@ -27,7 +28,7 @@ _VISIBLE: Final[dict[int, int | str]] = {
 """Symbols for control characters, and Latin-1 letters for bytes that are not UTF-8."""
 _TEXT_WITH_CONTROL_MIN: Final = 8
 """Shorter data with a control character is more likely a number."""
-_ESCAPED: Final = re.compile(r"\\\\|(?:\\u[0-9a-fA-F]{4})+")
+_ESCAPED: Final = re.compile(r"\\[\\/]|(?:\\u[0-9a-fA-F]{4})+")
 _SPECIAL: Final = frozenset('"\\')
 CUT_AT_CHARACTERS: Final = 400
 MATCH_CONTEXT: Final = 40

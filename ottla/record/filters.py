@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from decimal import Decimal
 from functools import lru_cache
@@ -24,12 +24,14 @@ from msgspec import Struct
 from ottla.config.points_in_time import iso_moment_of
 from ottla.model.errors import InvalidRecordError
 from ottla.record.declared_types import TYPES_HEADER
+from ottla.record.text_search import finder_of
 from ottla.record.varint import encode, read_varint, read_varlong
 
-Spellings = tuple[bytes, ...]
-"""The bytes that a text may be: as it is, or as encoders of JSON escape it."""
-
-_NEVER_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
+_RARELY_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
+_RARE_ESCAPE: Final = re.compile(rb"\\u00(?i:2[0de]|3[0-9a]|[46][1-9a-f]|[57][0-9a]|5f)")
+"""Of those characters. JSON allows it, but no common encoder writes it."""
+_OBJECT_OR_LIST: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*[{\[]")
+""".NET may write a byte order mark."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]{0,399})(\.[0-9]{1,400})?([eE][-+]?[0-9]{1,3})?")
 _MOMENT_CHARACTERS_MAX: Final = 40
 _BINARY: Final = "0x"
@@ -70,24 +72,31 @@ class RecordFilter(Struct, frozen=True):
 
     ignore_case: bool = False
     """Whether ``text`` matches in any letter case. The other conditions are always exact."""
+    since_ms: int | None = None
     until_ms: int | None = None
-    """The latest timestamp that matches."""
+    """The earliest and the latest timestamp that match. Timestamps need not be in order, so a
+    reader may begin at the first record from ``since_ms`` on, but must read to the end."""
 
     def __bool__(self) -> bool:
-        return bool(self.key or self.text or self.header or self.field or self.until_ms is not None)
+        is_timed = self.since_ms is not None or self.until_ms is not None
+        return self.needs_decoding or bool(self.header) or is_timed
+
+    @property
+    def needs_decoding(self) -> bool:
+        """Whether a condition looks at the decoded form of records that have a schema."""
+        return bool(self.key or self.text or self.field)
 
     def may_be_in(self, payload: bytes, *, decoding: bool = False) -> bool:
         """Return whether a batch with these bytes may have such a record."""
-        if not all(part.encode() in payload for part in self.header.split("=", 1)):
+        if self.header and not all(_typed(each) in payload for each in self.header.split("=", 1)):
             return False
-        pattern = _pattern(self.field)
         return (
             (
                 not self.key
                 or any(encode(len(key)) + key in payload for key in key_spellings(self.key))
             )
             and (not self.text or self._has_text(payload))
-            and (pattern is None or pattern.search(payload) is not None)
+            and (not self.field or _may_have_field(payload, self.field))
         ) or (decoding and _may_name_schemas(payload))
 
     def matches(
@@ -99,11 +108,12 @@ class RecordFilter(Struct, frozen=True):
     ) -> bool:
         """Return whether a record is selected, by its bytes or by their decoded form."""
         return (
-            (self.until_ms is None or record.timestamp_ms <= self.until_ms)
+            (self.since_ms is None or record.timestamp_ms >= self.since_ms)
+            and (self.until_ms is None or record.timestamp_ms <= self.until_ms)
             and (
                 not self.key or record.key in key_spellings(self.key) or _is_key(key_json, self.key)
             )
-            and (not self.text or any(map(self._has_text, _parts(record, key_json, value_json))))
+            and (not self.text or self._has_text(*_parts(record, key_json, value_json)))
             and (not self.header or _has_header(record, self.header))
             and (
                 not self.field
@@ -111,10 +121,13 @@ class RecordFilter(Struct, frozen=True):
             )
         )
 
-    def _has_text(self, data: bytes | None) -> bool:
-        if data is None or not self.ignore_case:
-            return _has(data, _spellings(self.text))
-        return _in_any_case(self.text).search(data.lower()) is not None
+    def _has_text(self, *parts: bytes | None) -> bool:
+        return any(map(finder_of(self.text, ignore_case=self.ignore_case), filter(None, parts)))
+
+
+def _typed(text: str) -> bytes:
+    """Return the bytes of text; a command's argument may have some that are not UTF-8."""
+    return text.encode(errors="surrogateescape")
 
 
 def _may_name_schemas(payload: bytes) -> bool:
@@ -142,17 +155,17 @@ def _is_key(key_json: bytes | None, text: str) -> bool:
     """Return whether a decoded key is this JSON, or this string."""
     if key_json is None:
         return False
-    if key_json == text.encode():
+    if key_json == _typed(text):
         return True
     try:
-        return _equals(_parse(key_json), text, is_decoded=True)
+        return _equals(_parse(key_json.decode()), text, is_decoded=True)
     except ValueError:
         return False
 
 
-def key_spellings(text: str) -> Spellings:
+def key_spellings(text: str) -> tuple[bytes, ...]:
     """Return the keys that a search for this text finds without decoding."""
-    found = text.encode()
+    found = _typed(text)
     if text.startswith(_BINARY):
         try:
             return found, bytes.fromhex(text.removeprefix(_BINARY))
@@ -161,39 +174,9 @@ def key_spellings(text: str) -> Spellings:
     return (found,)
 
 
-@lru_cache(maxsize=64)
-def _spellings(text: str) -> Spellings:
-    plain = text.encode()
-    escaped = json.dumps(text)[1:-1]
-    upper = "".join(
-        rf"\u{part[:4].upper()}{part[4:]}" if index else part
-        for index, part in enumerate(escaped.split(r"\u"))
-    )
-    quoted = json.dumps(text, ensure_ascii=False)[1:-1]
-    return tuple({plain, quoted.encode(), escaped.encode(), upper.encode()})
-
-
-@lru_cache(maxsize=64)
-def _in_any_case(text: str) -> re.Pattern[bytes]:
-    """Return a pattern that finds every spelling of ``text`` in bytes that are lowercased.
-
-    ``bytes.lower`` changes only ASCII letters, so the pattern lists the cases of all others.
-    """
-
-    def pattern(spell: Callable[[str], str]) -> bytes:
-        parts = []
-        for letter in text:
-            cases = {each for each in (letter, letter.lower(), letter.upper()) if len(each) == 1}
-            spelled = sorted({re.escape(spell(each).encode().lower()) for each in cases})
-            parts.append(spelled[0] if len(spelled) == 1 else b"(?:%b)" % b"|".join(spelled))
-        return b"".join(parts)
-
-    patterns = {
-        pattern(str),
-        pattern(lambda letter: json.dumps(letter)[1:-1]),
-        pattern(lambda letter: json.dumps(letter, ensure_ascii=False)[1:-1]),
-    }
-    return re.compile(b"|".join(sorted(patterns)))
+def _may_have_field(data: bytes, wanted: str) -> bool:
+    pattern = _pattern(wanted)
+    return pattern is None or bool(pattern.search(data) or _RARE_ESCAPE.search(data))
 
 
 @lru_cache(maxsize=64)
@@ -204,12 +187,12 @@ def _pattern(wanted: str) -> re.Pattern[bytes] | None:
     """
     path, equals, value = wanted.partition("=")
     name = path.rpartition(".")[2]
-    if name.isdecimal() or not _NEVER_ESCAPED.fullmatch(name):
+    if name.isdecimal() or not _RARELY_ESCAPED.fullmatch(name):
         return None
     pattern = rf'{re.escape(name)}"\s*:'
     if equals and _NUMBER.fullmatch(value):
         pattern += rf'\s*"?(?:{re.escape(value)}|{_equal_numbers(value)})"?\s*[,}}]'
-    elif equals and _NEVER_ESCAPED.fullmatch(value):
+    elif equals and _RARELY_ESCAPED.fullmatch(value):
         pattern += rf'\s*"?{re.escape(value)}"?\s*[,}}]'
     return re.compile(pattern.encode())
 
@@ -220,10 +203,6 @@ def _equal_numbers(number: str) -> str:
     fraction = fraction.rstrip("0")
     decimals = rf"\.{fraction}0*" if fraction else r"(?:\.0+)?"
     return rf"-?(?:{whole}{decimals}|[0-9.]+[eE][-+]?[0-9]+)"
-
-
-def _has(data: bytes | None, spellings: Spellings) -> bool:
-    return data is not None and any(each in data for each in spellings)
 
 
 def _parts(record: Content, *decoded: bytes | None) -> Iterable[bytes | None]:
@@ -239,20 +218,19 @@ def _parts(record: Content, *decoded: bytes | None) -> Iterable[bytes | None]:
 def _has_header(record: Content, wanted: str) -> bool:
     name, equals, value = wanted.partition("=")
     return any(
-        each == name and (not equals or content == value.encode())
+        each == name and (not equals or content == _typed(value))
         for each, content in record.headers
     )
 
 
 def _has_field(value: bytes | None, wanted: str, *, is_decoded: bool) -> bool:
-    if value is None or value.lstrip()[:1] not in {b"{", b"["}:
+    if value is None or not _OBJECT_OR_LIST.match(value):
         return False
     path, equals, text = wanted.partition("=")
-    pattern = _pattern(path if is_decoded and _moment(text) else wanted)
-    if pattern is not None and pattern.search(value) is None:
+    if not _may_have_field(value, path if is_decoded and _moment(text) else wanted):
         return False
     try:
-        found = _at(_parse(value), path.split("."))
+        found = _at(_parse(_text_of(value)), path.split("."))
     except ValueError:
         return False
     return any(not equals or _equals(each, text, is_decoded=is_decoded) for each in found)
@@ -264,9 +242,19 @@ class _Number(str):
     __slots__ = ()
 
 
-def _parse(value: bytes) -> object:
+_decode: Final = json.JSONDecoder(parse_int=_Number, parse_float=_Number).decode
+
+
+def _text_of(value: bytes) -> str:
     try:
-        return json.loads(value, parse_int=_Number, parse_float=_Number)
+        return value.decode()
+    except UnicodeDecodeError:
+        return value.decode("latin-1")
+
+
+def _parse(text: str) -> object:
+    try:
+        return _decode(text.removeprefix("\ufeff"))
     except RecursionError:
         raise ValueError("nested too deeply") from None
 
@@ -300,9 +288,8 @@ def field_texts(value: bytes, path: str) -> list[str | None]:
 
     Numbers keep their spelling. Raises :exc:`ValueError` if ``value`` is not JSON.
     """
-    return [
-        None if each is None else _as_text(each) for each in _at(_parse(value), path.split("."))
-    ]
+    found = _at(_parse(value.decode()), path.split("."))
+    return [None if each is None else _as_text(each) for each in found]
 
 
 def is_same_json(one: bytes, other: bytes) -> bool:

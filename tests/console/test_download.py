@@ -14,11 +14,11 @@ import pytest
 
 from ottla.client import NewTopic, Producer, TopicPartition
 from ottla.client.schemas.decoder import DecodedRecord
+from ottla.client.schemas.record_files import COLUMNS_MAX, JsonLinesFile
 from ottla.console.application import console
 from ottla.console.clients import Reach
 from ottla.console.download import DOWNLOADS_MAX, _gather
 from ottla.console.log_reader import LogReader
-from ottla.console.record_files import COLUMNS_MAX, JsonLinesFile
 from ottla.model.errors import OffsetOutOfRangeError
 from tests.console.browser import visit
 
@@ -134,8 +134,8 @@ async def test_binary_keys_and_headers_are_base64(site):
 async def test_aborted_records_are_marked_or_left_out(site):
     topic = await site.transactions(False, True)  # noqa: FBT003
 
-    marks = [row["_transaction"] for row in await csv_rows(site, topic)]
-    committed = [row["_offset"] for row in await json_rows(site, topic, committed="1")]
+    marks = [row["_transaction"] for row in await csv_rows(site, topic, uncommitted="1")]
+    committed = [row["_offset"] for row in await json_rows(site, topic)]
 
     assert (marks, committed) == (["aborted", "aborted", "", ""], [3, 4])
 
@@ -153,7 +153,7 @@ async def test_times_select_records_whose_timestamps_are_far_out_of_order(site):
 async def test_too_many_columns_are_an_error_that_names_json_lines(site):
     topic = await topic_with(site, *(b'{"%d": 1}' % each for each in range(COLUMNS_MAX + 1)))
 
-    assert "download JSON lines instead" in await site.text(f"/topics/{topic}/records.csv")
+    assert "use JSON lines instead" in await site.text(f"/topics/{topic}/records.csv")
 
 
 async def test_too_large_a_download_is_an_error_each_time_and_no_part_of_a_file(site):
@@ -203,6 +203,9 @@ class InterruptedPage:
     def asked(self, _name):
         return ""
 
+    def asked_number(self, _name, default, **_bounds):
+        return default
+
     async def admin(self):
         return self._reader
 
@@ -223,7 +226,7 @@ async def test_records_that_are_deleted_during_a_download_are_an_error(site):
 
     async with LogReader(site.address) as reader:
         with pytest.raises(OffsetOutOfRangeError, match="before offset 1 were deleted"):
-            await _gather(InterruptedPage(reader, topic, delete), JsonLinesFile())
+            await _gather(InterruptedPage(reader, topic, delete), JsonLinesFile(io.BytesIO()))
 
 
 async def test_topic_that_is_recreated_during_a_download_is_an_error(site):
@@ -235,7 +238,7 @@ async def test_topic_that_is_recreated_during_a_download_is_an_error(site):
 
     async with LogReader(site.address) as reader:
         with pytest.raises(OffsetOutOfRangeError, match="was recreated"):
-            await _gather(InterruptedPage(reader, topic, recreate), JsonLinesFile())
+            await _gather(InterruptedPage(reader, topic, recreate), JsonLinesFile(io.BytesIO()))
 
 
 async def test_list_and_downloads_have_the_chosen_columns(site):
@@ -273,7 +276,16 @@ async def test_value_without_fields_stays_visible_among_columns(site):
     assert (line["value"], tombstone["_deleted"]) == ("a line", True)
 
 
-@pytest.mark.parametrize("columns", ['"a', "items.sku", "a." * 20])
+async def test_column_through_a_list_has_the_field_of_each_item(site):
+    topic = await topic_with(site, b'{"items": [{"sku": "a-1"}, {}, 7, {"sku": 2}]}')
+
+    (row,) = await json_rows(site, topic, columns="items.sku, items.none")
+
+    assert fields(row) == {"items.sku": ["a-1", 2]}
+    assert "a-1" in await site.text(f"/topics/{topic}/records", columns="items.sku")
+
+
+@pytest.mark.parametrize("columns", ['"a', "a." * 20])
 async def test_invalid_columns_are_rejected(site, columns):
     topic = await topic_with(site, b'{"items": [{"sku": 1}]}')
 

@@ -408,7 +408,7 @@ async def test_download_marks_an_undecodable_record_and_a_search_in_it_fails(sit
     download = f"/topics/{topic}/records.jsonl"
 
     assert "does not match" in json.loads((await site.get(download)).text.splitlines()[2])["_error"]
-    assert "1 record could not be decoded" in await site.text(download, field="age=41")
+    assert f"offset 2 of {topic}-0 cannot be" in await site.text(download, field="age=41")
 
 
 async def test_download_marks_an_undecodable_key(site, registry):

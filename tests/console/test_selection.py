@@ -11,7 +11,7 @@ from ottla.model.errors import InvalidRequestError
 @pytest.mark.parametrize("parameter", ["find", "field"])
 def test_overlong_search_is_rejected_with_its_length(parameter):
     longest = "x" * SEARCHED_CHARACTERS_MAX
-    assert filter_of(defaultdict(str, {parameter: longest}))
+    assert filter_of(defaultdict(str, {parameter: longest}), 0)
 
     with pytest.raises(InvalidRequestError, match="1001 characters"):
-        filter_of(defaultdict(str, {parameter: longest + "x"}))
+        filter_of(defaultdict(str, {parameter: longest + "x"}), 0)

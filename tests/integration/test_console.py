@@ -143,7 +143,7 @@ def test_record_is_found_by_a_part_of_it(browser: Browser, numbers: str) -> None
     answer = browser.get(f"/topics/{numbers}/records?find={quote('needle &')}")
     while (
         "needle & co"
-        not in answer.text.partition("Committed only")[2].partition("In a terminal")[0]
+        not in answer.text.partition("aborted transactions")[2].partition("In a terminal")[0]
     ):
         answer = next_page(browser, answer)
 

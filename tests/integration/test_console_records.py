@@ -113,10 +113,10 @@ def test_transactions_of_records_are_named(
         producer.begin_transaction()
         producer.send(ottla_topic, b"under way").result()
 
-        every = browser.get(f"/topics/{ottla_topic}/records").text
-        certain = browser.get(f"/topics/{ottla_topic}/records?committed=1").text
+        every = browser.get(f"/topics/{ottla_topic}/records?uncommitted=1").text
+        certain = browser.get(f"/topics/{ottla_topic}/records").text
         producer.abort_transaction()
 
-    assert re.findall(r"\bopen\b|aborted", every) == ["open", "aborted"]
+    assert re.findall(r"\d (open|aborted)\b", every) == ["open", "aborted"]
     assert ("committed" in every, "taken back" in every, "under way" in every) == (True,) * 3
     assert ("taken back" in certain, "under way" in certain) == (False, False)

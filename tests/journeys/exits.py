@@ -113,7 +113,7 @@ def _write_back(site, question):
 
 def _download(kind, site, question):
     """A download has every record, so the changes are applied here."""
-    rows = _READERS[kind](site.http(f"/topics/{question.topic}/records.{kind}?committed=1"))
+    rows = _READERS[kind](site.http(f"/topics/{question.topic}/records.{kind}"))
     latest = {row["_key"] or itemgetter("_partition", "_offset")(row): row for row in rows}
     return _by_id(row for row in latest.values() if not row.get("_deleted"))
 

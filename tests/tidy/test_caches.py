@@ -34,12 +34,11 @@ SMALL_ENTRIES = {
     "Long keys bypass the cache, or are rejected before they reach it.": (
         "cluster/coordination/coordinator/group_partitions.py:_remembered_hash_code",
         "coordinator/records.py:_remembered_start",
-        "record/filters.py:_in_any_case",
         "record/filters.py:_pattern",
         "record/filters.py:_remembered_moment",
-        "record/filters.py:_spellings",
         "record/key_hash.py:_murmur2_remembered",
         "record/shapes.py:_remembered_shape",
+        "record/text_search.py:finder_of",
         "schemas/json_validity.py:_is_valid_cached",
     ),
     "Keys are addresses, or names that brokers choose.": (
@@ -77,9 +76,9 @@ SMALL_ENTRIES = {
     "The cache ends with one request, or with the schema that it belongs to.": (
         "cluster/replicas/archive/inspection.py:_sizes",
         "cluster/serving/schemas/candidate.py:_look_up",
-        "console/columns.py:split",
         "controller/regrouping.py:_placements",
         "coordinator/mirrored_commits.py:rejection",
+        "record/columns.py:split",
         "schemas/codec/avro.py:is_free",
         "schemas/codec/binding.py:(as_read, load)",
         "schemas/codec/binding.py:cached_reader",

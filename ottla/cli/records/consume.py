@@ -7,6 +7,8 @@ is nothing to read yet, so the command waits for new records.
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint, time_option
@@ -23,14 +25,14 @@ from ottla.record.filters import RecordFilter
     "--offset",
     type=int,
     metavar="N",
-    help="Start at this offset of --partition. A negative N reads the last N records of each "
-    "partition.",
+    help="Start at this offset, in --partition or else in each partition. A negative N reads the "
+    "last N records of each partition.",
 )
 @click.option(
     "--from-timestamp",
     metavar="TIME",
     callback=time_option,
-    help="Start at the first record at or after this time: 1h30m (that long ago), "
+    help="Print only records with a timestamp from TIME on: 1h30m (that long ago), "
     "2026-01-31T12:00:00Z, or milliseconds since 1970.",
 )
 @click.option(
@@ -63,6 +65,20 @@ from ottla.record.filters import RecordFilter
     help="Print each record as JSON, in the format that 'produce --json' reads.",
 )
 @click.option(
+    "--output",
+    "-o",
+    metavar="FILE",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Write a table with a column per field to FILE.csv or FILE.jsonl, as the console's "
+    "download does. It starts at the earliest record, unless you specify another start.",
+)
+@click.option(
+    "--columns",
+    metavar="PATHS",
+    default="",
+    help="The fields that --output has, e.g. 'id, customer.name'.  [default: all]",
+)
+@click.option(
     "--read-uncommitted",
     is_flag=True,
     help="Also print the records of open and aborted transactions.",
@@ -70,6 +86,7 @@ from ottla.record.filters import RecordFilter
 @click.option("--key", metavar="TEXT", default="", help="Print only records with this key.")
 @click.option(
     "--containing",
+    "text",
     metavar="TEXT",
     default="",
     help="Print only records with this text in the key, the value or a header.",
@@ -119,17 +136,16 @@ def consume(
     template: Template | None,
     is_raw: bool,
     as_json: bool,
+    output: Path | None,
+    columns: str,
     read_uncommitted: bool,
-    key: str,
-    containing: str,
-    header: str,
-    field: str,
     ignore_case: bool,
     until: AtTime | None,
     rack: str | None,
     group: str | None,
     schema_registry: str | None,
     connection: Connection,
+    **conditions: str,
 ) -> int:
     """Print the records of TOPIC, by default one value per line.
 
@@ -144,16 +160,20 @@ def consume(
     processed, so use --max instead of 'head'.
     """
     starts = _starts(Beginning() if from_beginning else None, offset, from_timestamp)
-    _check_place(starts, offset, partition, group)
+    _check_place(starts, partition, group)
     if as_json and template is not None:
         raise click.UsageError("--json and --format cannot be combined")
-    start: StartingPoint = starts[0] if starts else End()
+    if output is not None:
+        _check_output(output, conflicts=bool(follow or group or as_json or template or is_raw))
+        starts = starts or [Beginning()]
+    elif columns:
+        raise click.UsageError("--columns needs --output")
     from ottla.cli.records.consume_run import Reading, run_reading  # noqa: PLC0415 -- brings gRPC along
 
     reading = Reading(
         topic=topic,
         partition=partition,
-        start=start,
+        start=starts[0] if starts else End(),
         follow=follow or not starts or group is not None,
         records_max=records_max,
         write=json_writer if as_json else template or values_writer,
@@ -161,13 +181,13 @@ def consume(
         registry_url=schema_registry,
         read_uncommitted=read_uncommitted,
         rack=rack,
+        output=output,
+        columns=columns,
         group=group,
         wanted=RecordFilter(
-            key=key,
-            text=containing,
-            header=header,
-            field=field,
+            **conditions,
             ignore_case=ignore_case,
+            since_ms=None if from_timestamp is None else from_timestamp.timestamp_ms,
             until_ms=None if until is None else until.timestamp_ms,
         ),
     )
@@ -185,13 +205,19 @@ def _starts(
     return starts
 
 
-def _check_place(
-    starts: list[StartingPoint], offset: int | None, partition: int | None, group: str | None
-) -> None:
-    if offset is not None and offset >= 0 and partition is None:
+def _check_output(output: Path, *, conflicts: bool) -> None:
+    if output.suffix.lower() not in {".csv", ".jsonl"}:
         raise click.UsageError(
-            "--offset needs --partition, because each partition has its own offsets"
+            f"the format of {output} is unknown; end its name with .csv or .jsonl"
         )
+    if conflicts:
+        raise click.UsageError(
+            "--output cannot be combined with --follow, --group, --format, --json or --raw; "
+            "redirect the standard output instead"
+        )
+
+
+def _check_place(starts: list[StartingPoint], partition: int | None, group: str | None) -> None:
     if group is not None and (
         partition is not None or any(start != Beginning() for start in starts)
     ):

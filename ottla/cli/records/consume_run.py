@@ -17,6 +17,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, Final, assert_never
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint
@@ -27,6 +28,7 @@ from ottla.cli.group.run import partitions_text
 from ottla.cli.output import say, write_output
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.format import Decodings, Writer
+from ottla.cli.records.output_table import OutputTable, output_table
 from ottla.cli.records.printed import PrintedRecords
 from ottla.cli.records.unavailable import UnavailablePartitions
 from ottla.cli.status_line import Progress
@@ -89,18 +91,24 @@ class Reading:
     """Read as a member of it, from its committed offsets on."""
     wanted: RecordFilter = field(default_factory=RecordFilter)
     """Only matching records are printed."""
+    output: Path | None = None
+    """A file that gets the records as a table, instead of standard output."""
+    columns: str = ""
     start_within_s: float = 30.0
     """How long to wait for a partition's first response: longer than a fail-over takes."""
 
 
 def run_reading(reading: Reading, connection: Connection) -> int:
     """Read until the end, and return the exit status."""
-    return run_client(_Reader(reading).run(connection))
+    if reading.output is None:
+        return run_client(_Reader(reading).run(connection))
+    with output_table(reading.output, reading.columns) as table:
+        return run_client(_Reader(reading, table).run(connection))
 
 
 class _Reader:
-    def __init__(self, reading: Reading) -> None:
-        self._reading = reading
+    def __init__(self, reading: Reading, table: OutputTable | None = None) -> None:
+        self._reading, self._table = reading, table
         self._decoding: Decoding | None = None
         self._progress = Progress("read")
         self._ends: dict[TopicPartition, int] = {}
@@ -112,7 +120,7 @@ class _Reader:
 
     async def run(self, connection: Connection) -> int:
         reading, wanted = self._reading, self._reading.wanted
-        if reading.prints_decoded or wanted.key or wanted.text or wanted.field:
+        if reading.prints_decoded or wanted.needs_decoding:
             self._decoding = Decoding(connection, reading.registry_url)
         topics = (reading.topic,) if reading.partition is None and reading.group is None else ()
         options: dict[str, Any] = {"client_rack": reading.rack, "group_id": reading.group}
@@ -215,6 +223,8 @@ class _Reader:
                 if start.offset < 0:
                     bounds = {each: range(begins[each], ends[each]) for each in ends}
                     return await self._last_records(bounds, -start.offset, connection)
+                if self._reading.partition is None:  # Each partition has its own range.
+                    return {p: min(max(start.offset, begins[p]), ends[p]) for p in ends}
                 return {each: _offset(start, each, begins[each], ends[each]) for each in ends}
             case AtTime():
                 found = await consumer.offsets_for_times(dict.fromkeys(ends, start.timestamp_ms))
@@ -249,6 +259,8 @@ class _Reader:
             )
             for partition, records in taken.items():
                 async for piece, decodings in self._pieces(partition, records):
+                    if self._table is not None and self._decoding is not None:
+                        self._decoding.check_complete(piece, decodings, reading.wanted)
                     wanted = self._matching(piece, decodings)[:left]
                     self._write(wanted, decodings)
                     self._printed.printed(wanted, of_fetched=records)
@@ -303,6 +315,9 @@ class _Reader:
             consumer.pause(partition)
 
     def _write(self, records: list[ConsumerRecord], decodings: Decodings) -> None:
+        if self._table is not None:
+            self._progress.advance(len(records), self._table.add(records, decodings))
+            return
         content = self._reading.write(records, decodings if self._reading.prints_decoded else {})
         write_output(content)
         self._progress.advance(len(records), len(content))

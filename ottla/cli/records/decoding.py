@@ -7,7 +7,7 @@ records keeps working where the registry's port is closed. A registry that the u
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from ottla.cli.connection import Connection
@@ -16,7 +16,8 @@ from ottla.cli.schema_registry import REQUEST_TIMEOUT_MS, open_registry
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
 from ottla.client.schemas.errors import NoSchemaRegistryError
-from ottla.record.filters import Content
+from ottla.client.schemas.record_files import check_decoded, undecided
+from ottla.record.filters import Content, RecordFilter
 
 T = TypeVar("T", bound=Content)
 
@@ -50,6 +51,22 @@ class Decoding:
                 if part is not None and part.json is None:
                     self._report(f"The {name} of {name_of(record)}", part)
         return decoded
+
+    def check_complete(
+        self,
+        records: Sequence[ConsumerRecord],
+        decodings: Mapping[int, DecodedRecord],
+        wanted: RecordFilter,
+    ) -> None:
+        """Raise if a file of the matching records could lack one of them, or its fields."""
+        for record in records if decodings else ():
+            decoded = decodings[record.offset]
+            if not self._decoder.problem_of(decoded):
+                continue
+            if decoded.matches(record, wanted):
+                check_decoded(decoded, self._decoder.failure)
+            elif decoded.could_match(record, wanted):
+                raise self._decoder.failure or undecided(record.topic_partition, record.offset)
 
     def _report(self, place: str, part: Decoded) -> None:
         is_known = part.schema_type is not None

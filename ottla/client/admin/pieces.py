@@ -37,9 +37,11 @@ async def read_pieces(
     *,
     committed: bool = False,
     bytes_max: int = PIECE_BYTES_MAX,
+    partition_bytes_max: int = 0,
 ) -> dict[TopicPartition, Piece]:
     """Fetch from these offsets; with ``committed``, as a ``read_committed`` consumer.
 
+    ``partition_bytes_max`` is each partition's share; 0 is the broker's default.
     A partition that returns nothing stays at its offset. Deleted records are skipped. Raises
     the error of a leader that has not responded within ``request_timeout_ms``.
     """
@@ -50,7 +52,12 @@ async def read_pieces(
     ) -> Sequence[log_pb2.PartitionFetched]:
         request = log_pb2.FetchRequest(max_bytes=bytes_max, read_committed=committed)
         for each in partitions:
-            request.partitions.add(topic=each.topic, partition=each.partition, offset=begins[each])
+            request.partitions.add(
+                topic=each.topic,
+                partition=each.partition,
+                offset=begins[each],
+                max_bytes=partition_bytes_max,
+            )
         return (await session.call_at(address, lambda to: to.log.Fetch, request)).partitions
 
     retries = Retries(session.connections, session.settings.request_timeout_ms)

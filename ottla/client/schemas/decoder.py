@@ -20,6 +20,7 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryAccessError
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.model.errors import OttlaError
+from ottla.model.replacing import replace
 from ottla.record.filters import Content, RecordFilter, TimedContent
 from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
@@ -69,6 +70,14 @@ class DecodedRecord:
             key_json=self.key.json if self.key else None,
             value_json=self.value.json if self.value else None,
         )
+
+    def could_match(self, record: TimedContent, wanted: RecordFilter) -> bool:
+        """Return whether ``record`` meets the conditions that need no part that is undecoded."""
+        if self.key is not None and self.key.json is None:
+            wanted = replace(wanted, key="", text="")
+        if self.value is not None and self.value.json is None:
+            wanted = replace(wanted, field="", text="")
+        return self.matches(record, wanted)
 
 
 NOT_DECODED: Final = DecodedRecord()
@@ -135,6 +144,15 @@ class RecordDecoder:
                     None if key is None else await next_for(key),
                     None if value is None else await next_for(value),
                 )
+
+    def problem_of(self, decoded: DecodedRecord) -> str:
+        """Return why a part stays undecoded, unless it is data that may only look framed."""
+        for part in (decoded.key, decoded.value):
+            if part is None or part.json is not None:
+                continue
+            if part.schema_type is not None or part.is_forbidden or self.failure is not None:
+                return part.problem
+        return ""
 
     async def _decode_turn(self, schema_id: SchemaId, bodies: deque[bytes]) -> list[Decoded]:
         """Decode the first of these bodies, and possibly some that follow."""

@@ -4,9 +4,11 @@
 // are in console.js.
 const ROWS_MAX = 1000; // a page that is open all day must not grow all day
 const ROWS_AT_ONCE = 50;
+const COUNT_REQUESTS_MAX = 40; // about a minute; then the count waits for a click
 const FOLLOW_PAUSE_MS = 1000;
 const rows = document.getElementById("rows");
 const bar = document.getElementById("status");
+const width = () => rows.parentElement.tHead.rows[0].cells.length;
 
 const show = (page, where) => {
   const found = [...page.getElementById("rows").children];
@@ -15,6 +17,7 @@ const show = (page, where) => {
     document.getElementById("empty")?.remove();
   }
   rows[where](...found);
+  document.getElementById("notices").replaceWith(page.getElementById("notices"));
   return found;
 };
 
@@ -34,34 +37,47 @@ const note = (text) => {
 };
 
 // One button stops and continues a search. It is never replaced meanwhile, which could lose a click.
+// When the list has enough rows, further requests only count.
 const search = (link) => {
   let address = link.href;
   let searches = false;
   let stopped = false;
-  const run = async () => {
-    const enough = rows.children.length + ROWS_AT_ONCE;
+  const isCounted = () => bar.querySelector("progress").matches(`[max="${bar.querySelector("progress").value}"]`);
+  const run = async (enough) => {
     [searches, stopped, toggle.textContent] = [true, false, "Stop"];
     note("");
+    let retry = null;
     try {
-      while (address && !stopped && rows.children.length < enough) {
-        const page = await load(address, "rows");
+      for (let counts = 0; address && !stopped && !retry;) {
+        const isFull = rows.children.length >= enough;
+        if (isFull && (isCounted() || ++counts > COUNT_REQUESTS_MAX)) break;
+        const page = await load(isFull ? `${address}&count=1` : address, "rows");
         show(page, "append");
         bar.querySelector("progress").replaceWith(page.querySelector("progress"));
-        document.getElementById("searched").textContent = page.getElementById("searched").textContent;
+        document.getElementById("searched").replaceChildren(...page.getElementById("searched").childNodes);
         document.getElementById("empty")?.replaceWith(page.getElementById("empty"));
-        address = page.querySelector("[data-search]")?.href;
+        retry = page.querySelector("[data-retry]");
+        address = (retry ?? page.querySelector("[data-search]"))?.href;
       }
     } catch (error) {
       note(`The search has stopped. ${error.message}`);
     }
-    [searches, toggle.textContent] = [false, "Continue"];
+    [searches, toggle.textContent] = [false, retry?.textContent ?? "Continue"];
     if (!address) toggle.remove();
   };
   const toggle = button("Continue", () => {
-    if (searches) [stopped, toggle.textContent] = [true, "Stopping…"]; else run();
+    if (searches) [stopped, toggle.textContent] = [true, "Stopping…"]; else run(rows.children.length + ROWS_AT_ONCE);
   });
   link.replaceWith(toggle);
-  if (rows.children.length < ROWS_AT_ONCE) run();
+  run(ROWS_AT_ONCE);
+};
+
+// A last row says that rows were removed, because the link to older ones no longer joins the list.
+const trim = () => {
+  if (rows.children.length <= ROWS_MAX) return;
+  while (rows.children.length >= ROWS_MAX) rows.lastElementChild.remove();
+  const row = Object.assign(rows.insertRow(), { className: "gap" });
+  Object.assign(row.insertCell(), { colSpan: width(), textContent: "Earlier rows were removed from this list. Reload the page to browse them." });
 };
 
 const follow = (link) => {
@@ -75,10 +91,9 @@ const follow = (link) => {
         if (press !== presses) return;
         for (const old of rows.querySelectorAll(".new")) old.classList.remove("new");
         for (const row of show(page, "prepend")) row.classList.add("new");
-        while (rows.children.length > ROWS_MAX) rows.lastElementChild.remove();
-        const fresh = page.querySelector("[data-follow]");
-        address = fresh.href;
-        note(fresh.dataset.missed ? `Following. Records arrive too fast to show all: ${Number(fresh.dataset.missed).toLocaleString("en")} offsets were skipped.` : "Following.");
+        trim();
+        address = page.querySelector("[data-follow]").href;
+        note("Following.");
       } catch (error) {
         if (press === presses) note(`Trying again. ${error.message}`);
       }
@@ -126,7 +141,7 @@ const toggleRecord = (row) => {
   if (!opens) return row.nextElementSibling?.remove();
   const detail = rows.insertRow(row.sectionRowIndex + 1);
   detail.className = "detail";
-  return showRecord(Object.assign(detail.insertCell(), { colSpan: rows.parentElement.tHead.rows[0].cells.length, textContent: "Loading…" }), link);
+  return showRecord(Object.assign(detail.insertCell(), { colSpan: width(), textContent: "Loading…" }), link);
 };
 
 rows?.addEventListener("click", (event) => {
@@ -134,7 +149,7 @@ rows?.addEventListener("click", (event) => {
   const row = event.target.closest("tr");
   const link = event.target.closest("a");
   if (link?.matches("[data-view]")) showRecord(row.firstChild, link);
-  else if (row.matches(".detail") || (!link && !getSelection().isCollapsed)) return;
+  else if (row.matches(".detail, .gap") || (!link && !getSelection().isCollapsed)) return;
   else toggleRecord(row);
   event.preventDefault();
 });

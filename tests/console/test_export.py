@@ -1,4 +1,4 @@
-"""The command on a search's page exports the records that its download has."""
+"""The command on a search's page, run in a shell, exports what its download has."""
 
 import csv
 import html
@@ -13,23 +13,25 @@ from urllib.request import urlopen
 
 import pytest
 
+from ottla.client.blocking import Producer
 from ottla.testing.sandbox import OttlaCluster
-from tests.tables.topics import COMPACTED, T0, Topics
 
 pytestmark = pytest.mark.slow
 
+T0 = 1_767_268_800_000
 TOPIC = "shop.new-orders"
 NAMES = ["Ann", "O'Neil", 'say "hi"', "$(touch x) `touch y` \\ !", "=1+1"]
 
 
 @pytest.fixture(scope="module")
 def page():
-    with OttlaCluster(1) as cluster, Topics(cluster.grpc) as topics:
-        topics.new(name=TOPIC, partitions=2, configs=COMPACTED)
+    with OttlaCluster(1) as cluster, Producer(cluster.grpc) as producer:
+        cluster.topic(TOPIC, partitions=2, **{"retention.ms": "-1"})
         for n in range(20):
             value = {"id": n, "price": n / 4, "customer": {"name": NAMES[n % 5]}, "tags": [n % 3]}
             place = {"partition": n % 2, "timestamp_ms": T0 + (n * 7 % 20) * 1000}
-            topics.send(TOPIC, [(NAMES[n % 4], value)], headers={"via": NAMES[n % 3]}, **place)
+            producer.send(TOPIC, value, key=NAMES[n % 4], headers={"via": NAMES[n % 3]}, **place)
+        producer.flush()
         yield f"{cluster.brokers[0].http}/topics/{TOPIC}/records"
 
 

@@ -1,26 +1,29 @@
 """Records as the rows of a file, in CSV or JSON lines, with the columns of ``ottla sql``.
 
 A cell is the JSON text that the record has, so no number or time is converted. Every record gets a
-row, and every field a column: the header of a CSV file is written last.
+row, and every field a column: the header of a CSV file is known last. So rows wait in
+a spool: memory for the console's download, and a temporary file for ``ottla consume --output``.
 """
 
 from __future__ import annotations
 
 import base64
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import IO, Final
 
 import msgspec
 from msgspec import Raw
 
 from ottla.client.schemas.decoder import Decoded, DecodedRecord
-from ottla.console.browsing import Row
-from ottla.console.columns import fields_at
-from ottla.console.text import moment
-from ottla.model.errors import InvalidRequestError
+from ottla.config.points_in_time import iso_text_of
+from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.ids import TopicPartition
 from ottla.record import tabular
+from ottla.record.columns import fields_at
 from ottla.record.declared_types import TYPES_HEADER
+from ottla.record.filters import TimedContent
 
 COLUMNS_MAX: Final = 2_000
 """Beyond this, the names are probably data, and most cells would be empty."""
@@ -36,18 +39,29 @@ _RESERVED: Final = frozenset(
 _NULL: Final = b"null"
 _FIELDS: Final = msgspec.json.Decoder(dict[str, Raw])
 _ANY: Final = msgspec.json.Decoder(Raw)
+_ROW: Final = struct.Struct("III")
+"""In the spool of CSV: how many columns a row has, and the bytes of those and of ``_LAST``."""
 _encode: Final = msgspec.json.encode
 
 Cells = dict[str, bytes]
 
 
-def cells_of(row: Row, decoded: DecodedRecord, chosen: Sequence[str] = ()) -> Cells:
-    """Return the JSON texts of a record's columns: the ``chosen`` fields, or else all."""
-    record, time = row.record, moment(row.record.timestamp_ms)
+def cells_of(
+    place: tuple[int, int],
+    record: TimedContent,
+    decoded: DecodedRecord,
+    chosen: Sequence[str],
+    fate: str = "",
+) -> Cells:
+    """Return the JSON texts of a record's columns: the ``chosen`` fields, or else all.
+
+    ``place`` is its partition and offset.
+    """
     cells = _value_cells(record.value, decoded.value, chosen)
-    cells[tabular.PARTITION], cells[tabular.OFFSET] = b"%d" % row.partition, b"%d" % record.offset
-    is_date = ":" in time
-    cells[tabular.TIMESTAMP] = _encode(f"{time.replace(' ', 'T')}Z" if is_date else time or None)
+    cells[tabular.PARTITION], cells[tabular.OFFSET] = (b"%d" % each for each in place)
+    time_ms = record.timestamp_ms
+    time = None if time_ms < 0 else iso_text_of(time_ms) or f"{time_ms} ms"
+    cells[tabular.TIMESTAMP] = _encode(time)
     cells[tabular.KEY] = _NULL
     if decoded.key is not None and decoded.key.json is not None:
         cells[tabular.KEY] = decoded.key.json
@@ -60,9 +74,28 @@ def cells_of(row: Row, decoded: DecodedRecord, chosen: Sequence[str] = ()) -> Ce
     headers = [each for each in record.headers if each[0] != TYPES_HEADER]
     if headers and not chosen:
         cells[tabular.HEADERS] = _encode([_header(*each) for each in headers])
-    if row.fate:
-        cells[TRANSACTION] = _encode(row.fate)
+    if fate:
+        cells[TRANSACTION] = _encode(fate)
     return cells
+
+
+def check_decoded(decoded: DecodedRecord, failure: OttlaError | None) -> None:
+    """Raise if a row would lack its fields for want of a schema. A damaged record gets a row."""
+    for part in (decoded.key, decoded.value):
+        if part is None or part.schema_type is not None:
+            continue
+        if part.is_forbidden:
+            raise InvalidRequestError(f"{part.problem}; the records cannot be decoded")
+        if failure is not None:
+            raise failure
+
+
+def undecided(partition: TopicPartition, offset: int) -> InvalidRequestError:
+    """Return the error for a record that may belong in the file, but cannot be decoded."""
+    return InvalidRequestError(
+        f"the record at offset {offset} of {partition} cannot be decoded, so a match could be "
+        "missing; search without a condition on its text or fields, or choose other offsets"
+    )
 
 
 def _column_name(path: str) -> str:
@@ -107,23 +140,23 @@ class JsonLinesFile:
 
     media_type = "application/x-ndjson"
 
-    def __init__(self, chosen: Sequence[str] = ()) -> None:
+    def __init__(self, spool: IO[bytes], chosen: Sequence[str] = ()) -> None:
         self.chosen = chosen
-        self._lines: list[bytes] = []
-        self.size_bytes = 0
-        """The memory that the rows take."""
+        self._spool = spool
+
+    @property
+    def size_bytes(self) -> int:
+        """The space that the rows take in the spool, while they are being added."""
+        return self._spool.tell()
 
     def add(self, cells: Cells) -> None:
         """Append a row."""
-        self._keep(_encode({name: Raw(text) for name, text in cells.items()}) + b"\n")
+        self._spool.write(_encode({name: Raw(text) for name, text in cells.items()}) + b"\n")
 
     def lines(self) -> Iterator[bytes]:
         """Yield the whole file."""
-        return iter(self._lines)
-
-    def _keep(self, part: bytes) -> None:
-        self._lines.append(part)
-        self.size_bytes += part.__sizeof__()
+        self._spool.seek(0)
+        return iter(self._spool)
 
 
 class CsvFile(JsonLinesFile):
@@ -131,11 +164,9 @@ class CsvFile(JsonLinesFile):
 
     media_type = "text/csv"
 
-    def __init__(self, chosen: Sequence[str] = ()) -> None:
-        super().__init__(chosen)
+    def __init__(self, spool: IO[bytes], chosen: Sequence[str] = ()) -> None:
+        super().__init__(spool, chosen)
         self._columns = dict.fromkeys(map(_column_name, chosen))
-        self._widths: list[int] = []
-        """How many of the columns each row has. Its other part has the cells of ``_LAST``."""
 
     def add(self, cells: Cells) -> None:
         """Append a row; raises :exc:`InvalidRequestError` if there are too many columns."""
@@ -144,20 +175,26 @@ class CsvFile(JsonLinesFile):
         if len(self._columns) > COLUMNS_MAX:
             raise InvalidRequestError(
                 f"the records have more than {COLUMNS_MAX:,} different fields, too many for the "
-                "columns of CSV; download JSON lines instead"
+                "columns of CSV; use JSON lines instead"
             )
-        self._keep(b"".join([_csv_cell(cells.get(name, _NULL)) + b"," for name in self._columns]))
-        self._keep(b",".join(last) + b"\r\n")
-        self._widths.append(len(self._columns))
+        head = b"".join([_csv_cell(cells.get(name, _NULL)) + b"," for name in self._columns])
+        tail = b",".join(last) + b"\r\n"
+        self._spool.write(_ROW.pack(len(self._columns), len(head), len(tail)) + head + tail)
 
     def lines(self) -> Iterator[bytes]:
         """Yield the whole file."""
         yield (",".join(map(tabular.text_cell, [*self._columns, *_LAST])) + "\r\n").encode(
             "utf-8-sig"
         )
-        parts = iter(self._lines)
-        for width in self._widths:
-            yield next(parts) + b"," * (len(self._columns) - width) + next(parts)
+        self._spool.seek(0)
+        read = self._spool.read
+        while sizes := read(_ROW.size):
+            width, head_bytes, tail_bytes = _ROW.unpack(sizes)
+            yield read(head_bytes) + b"," * (len(self._columns) - width) + read(tail_bytes)
+
+
+FILES: Final = {"csv": CsvFile, "jsonl": JsonLinesFile}
+"""By the suffix of their names."""
 
 
 def _csv_cell(text: bytes) -> bytes:

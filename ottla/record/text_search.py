@@ -1,0 +1,72 @@
+r"""Finds text in the bytes of records, however their producer has spelled it.
+
+JSON encoders disagree about what to escape: Go writes ``&`` as ``\u0026``, .NET writes ``+`` as
+``\u002B``, and PHP writes ``/`` as ``\/``. So each character of the text matches any of its
+spellings. The bytes are never decoded, which lets the same search run on a whole batch.
+
+People search for what a list of records shows. So letters also match in Latin-1, and a terminal's
+colour codes are ignored.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Final
+
+COLOUR_CODE: Final = r"\x1b\[[0-9;]*[A-Za-z]"
+
+_COLOUR_CODES: Final = re.compile(COLOUR_CODE.encode())
+_SHORT_ESCAPES: Final = dict(zip('"/\b\f\n\r\t', '"/bfnrt', strict=True))
+_LATIN_1_LETTERS: Final = range(0xC0, 0x100)
+_STEP: Final = re.compile(r"(\\*)([^\\]?)")
+"""A character, with the backslashes before it."""
+
+
+@lru_cache(maxsize=64)
+def finder_of(text: str, *, ignore_case: bool) -> Callable[[bytes], bool]:
+    """Return a function that tells whether bytes contain ``text``."""
+    # A pattern that is mostly literal is found many times faster.
+    quick, thorough = (
+        re.compile(_pattern(text, ignore_case=ignore_case, with_codes=each)).search
+        for each in (False, True)
+    )
+
+    def has_text(data: bytes) -> bool:
+        spelled = data.lower() if ignore_case else data
+        if (thorough if b"\\u" in data else quick)(spelled):
+            return True
+        if b"\x1b[" not in data:
+            return False
+        return thorough(_COLOUR_CODES.sub(b"", spelled)) is not None
+
+    return has_text
+
+
+def _pattern(text: str, *, ignore_case: bool, with_codes: bool) -> bytes:
+    parts = []
+    for backslashes, letter in _STEP.findall(text):
+        part = _letter(letter, ignore_case=ignore_case, with_codes=with_codes) if letter else b""
+        if count := len(backslashes):
+            # The group is atomic, because the ways to read backslashes multiply.
+            part = rb"(?>(?:\\u005[cC]|\\){%d,%d}%b)" % (count, 2 * count, part)
+        parts.append(part)
+    return b"".join(parts)
+
+
+def _letter(letter: str, *, ignore_case: bool, with_codes: bool) -> bytes:
+    """Return a pattern for one character. With ``ignore_case``, ASCII in the data is lowercase."""
+    cases = {letter, letter.lower(), letter.upper()} if ignore_case else {letter}
+    spellings = set()
+    for each in (case for case in cases if len(case) == 1):
+        plain = each.encode(errors="surrogateescape")
+        spellings.add(re.escape(plain.lower() if ignore_case else plain))
+        if each in _SHORT_ESCAPES:
+            spellings.add(rb"\\" + _SHORT_ESCAPES[each].encode())
+        if ord(each) in _LATIN_1_LETTERS:
+            spellings.add(each.encode("latin-1") + rb"(?![\x80-\xbf])")
+        if with_codes:
+            units = each.encode("utf-16-be", "surrogatepass").hex(" ", 2).split()
+            spellings.add(b"".join(rb"\\u(?i:%b)" % unit.encode() for unit in units))
+    return spellings.pop() if len(spellings) == 1 else b"(?:%b)" % b"|".join(sorted(spellings))
