@@ -33,7 +33,6 @@ from ottla.django.framework import (
 from ottla.django.options import (
     QUEUE_PREFIX,
     STORE_RESULTS,
-    enqueues_on_commit,
     producer_options,
     result_lifetime_s,
     stores_results,
@@ -95,8 +94,8 @@ class OttlaBackend(BaseTaskBackend):
     ) -> base.TaskResult:
         """Return when the task is replicated. Raises as ``Producer.send_and_wait``.
 
-        With ``enqueue_on_commit``, the commit of an open transaction sends it and raises instead.
-        The result's ``enqueued_at`` is ``None`` until then.
+        Inside a database transaction, its commit sends the task and raises instead. The
+        result's ``enqueued_at`` is ``None`` until then.
         """
         self.validate_task(task)
         _check_importable(task)
@@ -123,10 +122,7 @@ class OttlaBackend(BaseTaskBackend):
             update_result(result, enqueued_at=record.enqueued_at)
             signals.task_enqueued.send(type(self), task_result=result)
 
-        if enqueues_on_commit(self.options):
-            send_on_commit(send, result)
-        else:
-            send()
+        send_on_commit(send, result)
         return result
 
     def get_result(self, result_id: str) -> base.TaskResult:
@@ -145,7 +141,6 @@ class OttlaBackend(BaseTaskBackend):
         try:
             read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, producer_options(self.options))
             read_settings(WorkerSettings, BOOTSTRAP_DEFAULT, worker_options(self.options))
-            enqueues_on_commit(self.options)
             stores_results(self.options)
             result_lifetime_s(self.options)
             for queue_name in self.queues:

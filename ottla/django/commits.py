@@ -13,10 +13,8 @@ from collections.abc import Callable
 from functools import partial
 
 from django.db import connections
-from django.db.transaction import TransactionManagementError
 
 from ottla.django.framework import base
-from ottla.django.options import ENQUEUE_ON_COMMIT
 from ottla.model.errors import OttlaError
 
 
@@ -45,15 +43,9 @@ def send_on_commit(send: Callable[[], None], result: base.TaskResult) -> None:
 
 
 def _databases_in_transaction() -> set[str]:
-    """Opens no connection. Rejects manual transactions, whose commit runs no callbacks."""
-    aliases = set()
-    for database in connections.all(initialized_only=True):
-        if database.in_atomic_block and database.commit_on_exit:
-            aliases.add(database.alias)
-        elif database.connection is not None and not database.autocommit:
-            raise TransactionManagementError(
-                f"a task cannot wait for the commit of database {database.alias!r}, because its "
-                "autocommit is off; use transaction.atomic() instead, or an entry of TASKS "
-                f"without {ENQUEUE_ON_COMMIT}"
-            )
-    return aliases
+    """Opens no connection. Omits manual transactions, whose commit runs no callbacks."""
+    return {
+        database.alias
+        for database in connections.all(initialized_only=True)
+        if database.in_atomic_block and database.commit_on_exit
+    }

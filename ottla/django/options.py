@@ -13,7 +13,6 @@ from ottla.client.settings import ProducerSettings, WorkerSettings
 from ottla.model.errors import InvalidConfigError
 
 QUEUE_PREFIX: Final = "queue_prefix"
-ENQUEUE_ON_COMMIT: Final = "enqueue_on_commit"
 STORE_RESULTS: Final = "store_results"
 RESULT_EXPIRES: Final = "result_expires"
 
@@ -31,9 +30,7 @@ _RESERVED: Final = frozenset(
 
 _OF_PRODUCER: Final = {field.name for field in fields(ProducerSettings)} - _RESERVED
 _OF_WORKER: Final = {field.name for field in fields(WorkerSettings)} - _RESERVED
-_KNOWN: Final = (
-    _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX, ENQUEUE_ON_COMMIT, STORE_RESULTS, RESULT_EXPIRES}
-)
+_KNOWN: Final = _OF_PRODUCER | _OF_WORKER | {QUEUE_PREFIX, STORE_RESULTS, RESULT_EXPIRES}
 
 
 def producer_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -50,14 +47,11 @@ def worker_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return _select(options, _OF_WORKER)
 
 
-def enqueues_on_commit(options: Mapping[str, Any]) -> bool:
-    """Whether tasks wait for the commit. Raises :exc:`InvalidConfigError` unless it is a bool."""
-    return _switch(options, ENQUEUE_ON_COMMIT)
-
-
 def stores_results(options: Mapping[str, Any]) -> bool:
     """Whether results are stored. Raises :exc:`InvalidConfigError` unless it is a bool."""
-    return _switch(options, STORE_RESULTS)
+    if not isinstance(value := options.get(STORE_RESULTS, False), bool):
+        raise InvalidConfigError(f"{STORE_RESULTS} is {value!r}; specify True or False")
+    return value
 
 
 def result_lifetime_s(options: Mapping[str, Any]) -> float:
@@ -71,12 +65,6 @@ def result_lifetime_s(options: Mapping[str, Any]) -> float:
             "None to keep results forever"
         )
     return float(seconds)
-
-
-def _switch(options: Mapping[str, Any], name: str) -> bool:
-    if not isinstance(value := options.get(name, False), bool):
-        raise InvalidConfigError(f"{name} is {value!r}; specify True or False")
-    return value
 
 
 def _select(options: Mapping[str, Any], names: set[str]) -> dict[str, Any]:

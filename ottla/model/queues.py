@@ -11,6 +11,24 @@ DEAD_LETTER_PREFIX: Final = dead_letters.TOPIC_PREFIX
 DEAD_LETTER_TOPIC: Final = dead_letters.TOPIC_SETTING
 COPY_RECORD: Final = dead_letters.COPY_SETTING
 KEEP_UNFINISHED: Final = "share.retention.keep.unfinished"
+OFFSET_RESET: Final = "share.auto.offset.reset"
+
+RETRY_DEFAULTS: Final = {
+    "share.delivery.count.limit": "10",
+    "share.retry.backoff.ms": "1000",
+    "share.retry.backoff.max.ms": "300000",
+}
+"""Ten attempts over eight and a half minutes outlast the restart of a database."""
+
+GROUP_DEFAULTS: Final = {
+    OFFSET_RESET: "earliest",
+    "share.isolation.level": "read_committed",
+    **RETRY_DEFAULTS,
+    COPY_RECORD: "true",
+}
+
+QUEUE_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
+"""A group that has both settings is already a queue."""
 
 _ANY_TIME: Final = str(2**63 - 1)
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.client import Admin, ConfigChange, ConfigResource
-from ottla.model.errors import TopicAuthorizationError
+from ottla.client import Admin, ConfigChange, ConfigResource, Worker
+from ottla.model.errors import GroupAuthorizationError, TopicAuthorizationError
 from ottla.model.queues import KEEP_UNFINISHED
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, rule
 
@@ -22,3 +22,12 @@ async def test_keeping_unfinished_records_needs_a_right_on_the_topic(broker, rig
 
         await broker.set_rules(of_group, rule(right))
         await admin.alter_configs(KEEP)
+
+
+async def test_worker_that_may_not_complete_its_queue_does_not_start(broker):
+    await broker.set_rules(rule("read group", TOPIC), rule("read topic"))
+    address = str(broker.broker.grpc_address)
+    worker = Worker(TOPIC, len, bootstrap_servers=address, username=USER, password=PASSWORD)
+
+    with pytest.raises(GroupAuthorizationError, match="would skip and drop jobs"):
+        await worker.start()

@@ -9,6 +9,7 @@ import pytest
 
 from ottla.client import TopicPartition
 from ottla.client.blocking import Admin, Producer, Worker
+from ottla.model.errors import InvalidRequestError
 from tests.advice.user import eventually
 from tests.integration.test_console import Browser
 
@@ -145,6 +146,21 @@ def test_share_group_of_another_client_is_shown_and_keeps_its_topic(user, broker
     user.run("queue", "delete", group, "--yes")
 
     assert ottla_topic in user.run("topic", "list")
+
+
+def test_first_worker_fails_if_jobs_have_expired(user, broker):
+    topic, done = broker.topic(), []
+    with Producer(broker.grpc) as producer, Admin(broker.grpc) as admin:
+        for job in (b"expired", b"remaining"):
+            producer.send_and_wait(topic, job, partition=0)
+        admin.delete_records({TopicPartition(topic, 0): 1})
+    with pytest.raises(InvalidRequestError, match="up to 1 job ") as raised:
+        Worker(topic, done.append, bootstrap_servers=broker.grpc).start()
+
+    user.follow("client/worker/creation.py", "queue create", str(raised.value))
+
+    with Worker(topic, done.append, bootstrap_servers=broker.grpc):
+        eventually(lambda: done == [b"remaining"])
 
 
 def test_stuck_dead_letters_are_reported(user, broker):

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from ottla.model.queues import RETRY_DEFAULTS
 from tests.http_api.served import MEMBER
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -27,12 +28,13 @@ async def test_rejected_job_is_a_dead_letter_although_no_queue_was_created(api, 
     assert [(each.value, each.cause) for each in letters] == [(b'"job"', "why")]
     configs = (await api.admin.describe_queue(name)).configs
     assert configs["share.retention.keep.unfinished"] == ("false" if other_group else "true")
+    assert RETRY_DEFAULTS.items() <= configs.items()
 
 
-async def test_reject_is_refused_if_no_dead_letter_topic_can_be_created(api):
-    polled = await poll(api, await api.topic("job"), "group=no/topic/name")
+async def test_subscription_is_refused_if_no_dead_letter_topic_can_be_created(api):
+    topic = await api.topic("job")
 
-    response = await api.request("POST", "/v1/acknowledgements", {"reject": [polled["ack_id"]]})
+    response = await api.request("GET", f"{topic}/records?queue=true&group=no/topic/name", **MEMBER)
 
     assert (response.status, b"no dead-letter topic" in response.body) == (400, True)
 

@@ -93,7 +93,6 @@ def test_options_of_redis_are_translated(tmp_path):
     ("name", "arguments"),
     [
         ("fanout_prefix", {"transport_options": {"fanout_prefix": False}}),
-        ("clientid", {"transport_options": {"clientid": "shop"}}),
         ("ssl_cert_reqs", {"ssl": {"ssl_cert_reqs": "none"}}),
     ],
 )
@@ -115,3 +114,8 @@ def test_option_without_effect_is_reported_once(name, arguments, caplog):
 def test_invalid_options_are_rejected(url, options, problem):
     with pytest.raises(InvalidConfigError, match=problem):
         Publisher.of(Connection(url, transport_options=options))
+
+
+def test_misspelt_transport_option_is_rejected():
+    with pytest.raises(InvalidConfigError, match="'global_keyprefx' is unknown"):
+        Publisher.of(Connection("ottla://a", transport_options={"global_keyprefx": "staging"}))

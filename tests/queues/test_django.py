@@ -274,7 +274,7 @@ def test_what_cannot_work_raises_in_the_caller(project, program, message):
 
 def run_transactions(project, program, status=0, **options):
     """The program can call `stored()`, which counts the tasks in the queue."""
-    project.configure(**{"enqueue_on_commit": True, **options})
+    project.configure(**options)
     prelude = (
         "from django.db.transaction import *\nfrom ottla.client.blocking import Admin\n"
         f"def stored():\n  with Admin({project.broker.grpc!r}) as admin:\n"
@@ -340,14 +340,8 @@ ON_COMMIT = {
 
 
 @pytest.mark.parametrize("fact", ON_COMMIT)
-def test_enqueue_on_commit(project, fact):
+def test_task_is_sent_on_commit(project, fact):
     run_transactions(project, ON_COMMIT[fact])
-
-
-def test_task_is_sent_before_the_commit_by_default(project):
-    project.run(
-        "from django.db.transaction import atomic\nwith atomic(): assert echo.enqueue().enqueued_at"
-    )
 
 
 def test_failure_after_the_commit_is_raised_and_names_the_task(project):
@@ -358,10 +352,8 @@ def test_failure_after_the_commit_is_raised_and_names_the_task(project):
 
 
 @pytest.mark.parametrize("block", ["", "with atomic(): "])
-def test_enqueue_on_commit_rejects_a_manual_transaction(project, block):
-    output = run_transactions(project, f"set_autocommit(False)\n{block}echo.enqueue()", status=1)
-
-    assert "autocommit is off" in output
+def test_task_is_sent_at_once_without_autocommit(project, block):
+    run_transactions(project, f"set_autocommit(False)\n{block}assert echo.enqueue().enqueued_at")
 
 
 def test_forked_web_server_processes_enqueue(project):
@@ -379,7 +371,7 @@ def test_forked_web_server_processes_enqueue(project):
     [
         ({"SLOTS": 2}, [], "did you mean 'slots'?"),
         ({"group_id": "g"}, [], "'group_id' is not an option"),
-        ({"enqueue_on_commit": "no"}, [], "specify True or False"),
+        ({"store_results": "no"}, [], "specify True or False"),
         ({"acks": 7}, [], "ottla.E001"),
         ({"queue_prefix": "a:"}, [], "invalid character"),
         ({}, ["--slots", "0"], "slots is 0"),
@@ -505,7 +497,7 @@ def test_resent_task_runs_again_and_replaces_its_failure(project):
 
 
 def test_task_that_is_rejected_after_the_commit_fails(project):
-    project.configure(store_results=True, enqueue_on_commit=True)
+    project.configure(store_results=True)
     project.broker.queue(f"{project.prefix}default", max_message_bytes="1000")
 
     project.run(

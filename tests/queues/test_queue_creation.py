@@ -5,10 +5,25 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, NewTopic
-from ottla.client.admin.queue_creation import DEAD_LETTER_DEFAULTS, GROUP_DEFAULTS, own_configs
-from ottla.model.errors import InvalidConfigError, InvalidRequestError, InvalidTopicError
+from ottla.client import (
+    Admin,
+    ConfigChange,
+    ConfigOperation,
+    ConfigResource,
+    NewTopic,
+    Producer,
+    Worker,
+)
+from ottla.client.admin.queue_creation import own_configs
+from ottla.model.errors import (
+    InvalidConfigError,
+    InvalidRequestError,
+    InvalidTopicError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import TopicPartition
+from ottla.model.queues import DEAD_LETTER_DEFAULTS, GROUP_DEFAULTS
+from tests.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -91,3 +106,33 @@ async def test_name_of_a_consumer_group_is_rejected(admin, name, ottla_topic):
 async def test_name_too_long_for_the_dead_letter_topic_is_rejected(admin):
     with pytest.raises(InvalidTopicError, match="at most"):
         await admin.create_queue("x" * 247)
+
+
+async def test_worker_with_its_own_group_runs_waiting_jobs_and_keeps_failed_ones(
+    admin, name, ottla_topic, ottla_shared_broker
+):
+    address = ottla_shared_broker.grpc
+    async with Producer(address) as producer:
+        await producer.send_and_wait(ottla_topic, b"waiting")
+
+    async with Worker(
+        ottla_topic, lambda _, job: job.reject("no"), bootstrap_servers=address, group_id=name
+    ):
+        await until(lambda: admin.dead_letters(name), interval_s=0.05)
+
+    assert [each.value for each in await admin.dead_letters(name)] == [b"waiting"]
+    assert await own_configs(admin, ConfigResource.group(name)) == GROUP_DEFAULTS | {
+        "errors.deadletterqueue.topic.name": f"dlq.{name}"
+    }
+    assert name not in await admin.list_topics()
+
+
+async def test_worker_with_its_own_group_creates_nothing_for_a_missing_topic(
+    admin, name, ottla_shared_broker
+):
+    worker = Worker("misspelt", len, bootstrap_servers=ottla_shared_broker.grpc, group_id=name)
+
+    with pytest.raises(UnknownTopicOrPartitionError):
+        await worker.start()
+
+    assert f"dlq.{name}" not in await admin.list_topics()

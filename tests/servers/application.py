@@ -18,7 +18,6 @@ from kombu.exceptions import OperationalError
 
 import ottla.celery
 import ottla.client
-import ottla.django.options
 from ottla.client import blocking
 from ottla.model.errors import OttlaError
 from tests.servers.records import KEY, text_of
@@ -28,16 +27,13 @@ CONNECTION = json.loads(os.environ["CONNECTION"])
 BOUNDED = {"max_block_ms": 10_000, "request_timeout_ms": 10_000, "delivery_timeout_ms": 15_000}
 """The defaults of `Producer` are longer than a request. Celery has the limit of the manual."""
 
-HAS_COMMIT_OPTION = hasattr(ottla.django.options, "ENQUEUE_ON_COMMIT")
-"""Release 0.4.0 would reject it, and fail for that reason alone."""
-
 settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
     TASKS={
         "default": {
             "BACKEND": "ottla.django.OttlaBackend",
             "QUEUES": ["django"],
-            "OPTIONS": CONNECTION | ({"enqueue_on_commit": True} if HAS_COMMIT_OPTION else {}),
+            "OPTIONS": CONNECTION,
         },
         "stored": {
             "BACKEND": "ottla.django.OttlaBackend",

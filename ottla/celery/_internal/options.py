@@ -1,7 +1,7 @@
 """Translates a kombu connection into client settings and a layout.
 
 Every option of the Redis transport is used here or by kombu, or asks for what Ottla always does.
-Unknown options and TLS keys get a warning and not an error, as kombu ignores them too.
+An unknown option is an error, because a misspelt one could turn off TLS or a prefix.
 """
 
 from __future__ import annotations
@@ -89,9 +89,9 @@ def producer_options(connection: Connection) -> dict[str, Any]:
         timeout_ms = int((given.get("socket_timeout") or 0) * 1000) or DELIVERY_TIMEOUT_MS
         options["request_timeout_ms"] = min(_REQUEST_TIMEOUT_MS, timeout_ms * 2 // 3)
         options["delivery_timeout_ms"] = timeout_ms
-    for name in given.keys() - _SETTINGS - _USED - _ALWAYS_MET:
-        warn_once(
-            f"the transport option {name} has no effect, because neither the Redis transport nor "
+    if unknown := given.keys() - _SETTINGS - _USED - _ALWAYS_MET:
+        raise InvalidConfigError(
+            f"the transport option {min(unknown)!r} is unknown: neither the Redis transport nor "
             "ottla.client.Producer has it; correct its name, or remove it"
         )
     if not given.get("fanout_prefix", True):

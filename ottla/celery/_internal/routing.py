@@ -26,8 +26,8 @@ from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
 from ottla.celery._internal import control, envelopes, names, requests, rpc, worker_hooks
 from ottla.celery._internal.names import Stream
 from ottla.celery._internal.options import warn_once
-from ottla.celery._internal.topics import DENIED
 from ottla.celery.publisher import Publisher
+from ottla.client.admin.queue_creation import DENIED
 from ottla.client.admin.topic_creation import MissingTopicError
 from ottla.model.errors import InvalidRequestError
 from ottla.model.replacing import replace

@@ -12,7 +12,7 @@ from ottla.celery._internal.names import Layout, Stream
 from ottla.celery._internal.options import warn_once
 from ottla.client.admin.cluster import wait_for_any_topic
 from ottla.client.admin.logs import describe_existing
-from ottla.client.admin.queue_creation import ensure_queue, own_configs
+from ottla.client.admin.queue_creation import DENIED, ensure_queue, own_configs
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import QueuePartition, ShareGroupAdmin, describe_delivery
 from ottla.client.admin.topic_creation import ensure_topic
@@ -21,18 +21,13 @@ from ottla.client.offset_lookup import LATEST
 from ottla.client.settings import ProducerSettings
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import (
-    ClusterAuthorizationError,
-    GroupAuthorizationError,
     InvalidTopicError,
     LeaderNotAvailableError,
     OttlaError,
-    TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX
-
-DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
 
 _WAIT_MAX_S: Final = 60
 """A watch need not report a topic that becomes visible because the user gains a right."""

@@ -41,15 +41,16 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.queues import COPY_RECORD as COPY_RECORD  # noqa: PLC0414
-from ottla.model.queues import DEAD_LETTER_DEFAULTS, KEEP_UNFINISHED
+from ottla.model.queues import DEAD_LETTER_DEFAULTS, GROUP_DEFAULTS, KEEP_UNFINISHED
 from ottla.model.queues import DEAD_LETTER_PREFIX as DEAD_LETTER_PREFIX  # noqa: PLC0414
 from ottla.model.queues import DEAD_LETTER_TOPIC as DEAD_LETTER_TOPIC  # noqa: PLC0414
+from ottla.model.queues import QUEUE_MARKERS as QUEUE_MARKERS  # noqa: PLC0414
 from ottla.model.topic_names import check_topic_name
 from ottla.v1 import configs_pb2
 
 _log = logging.getLogger("ottla.client.worker.creation")
 
-OFFSET_RESET: Final = "share.auto.offset.reset"
+DENIED: Final = (ClusterAuthorizationError, GroupAuthorizationError, TopicAuthorizationError)
 
 RESOLVED_SUFFIX: Final = ".resolved"
 """Follows the name of a dead-letter topic in the name of the topic that records which of its
@@ -58,19 +59,6 @@ letters were resent or discarded."""
 QUEUE_NAME_CHARACTERS_MAX: Final = TOPIC_NAME_CHARACTERS_MAX - len(
     DEAD_LETTER_PREFIX + RESOLVED_SUFFIX
 )
-
-GROUP_DEFAULTS: Final = {
-    OFFSET_RESET: "earliest",
-    "share.isolation.level": "read_committed",
-    # Ten attempts over eight and a half minutes outlast the restart of a database.
-    "share.delivery.count.limit": "10",
-    "share.retry.backoff.ms": "1000",
-    "share.retry.backoff.max.ms": "300000",
-    COPY_RECORD: "true",
-}
-
-QUEUE_MARKERS: Final = frozenset({OFFSET_RESET, COPY_RECORD})
-"""A group that has both settings is already a queue."""
 
 _OWN_SOURCES: Final = (ConfigSource.DYNAMIC_GROUP_CONFIG, ConfigSource.DYNAMIC_TOPIC_CONFIG)
 _POLL_INTERVAL_MS: Final = 20
@@ -103,21 +91,13 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     has_topic = await topic_exists(admin, name)
     settings = present
     if is_new:
-        settings = GROUP_DEFAULTS | {DEAD_LETTER_TOPIC: DEAD_LETTER_PREFIX + name}
-        if await _may_keep_unfinished(admin, group):
-            settings[KEEP_UNFINISHED] = "true"
-        settings |= of_group | present
-        await _check_group_type(admin, name)
-        await _set_missing(admin, group, settings, validate_only=True)
+        settings = await _checked_settings(
+            admin, name, {KEEP_UNFINISHED: "true"} | of_group | present
+        )
     if not has_topic:
         await _create(admin, topic, validate_only=True)
 
-    changed = is_new
-    if dead_letters := settings.get(DEAD_LETTER_TOPIC):
-        letters = NewTopic(dead_letters, 1, wanted.replication_factor, DEAD_LETTER_DEFAULTS)
-        changed |= await _create_dead_letter_topic(admin, letters, is_new=is_new)
-    if is_new:
-        await _set_missing(admin, group, settings)
+    changed = await _complete_group(admin, name, settings, wanted.replication_factor, is_new=is_new)
     if not has_topic:
         changed |= await _create(admin, topic)
     await _wait_for_brokers(session_of(admin), name)  # also for the changes of a concurrent call
@@ -131,32 +111,59 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     return changed
 
 
+async def create_queue_group(admin: ShareGroupAdmin, name: str) -> None:
+    """Give a share group that reads another topic the settings and dead letters of a queue."""
+    _check_name(name)
+    settings = await own_configs(admin, ConfigResource.group(name))
+    if is_new := not settings.keys() >= QUEUE_MARKERS:
+        settings = await _checked_settings(admin, name, settings)
+    await _complete_group(admin, name, settings, 0, is_new=is_new)
+    await _wait_for_brokers(session_of(admin), name)
+
+
 async def ensure_queue(
     admin: ShareGroupAdmin, name: str, configs: Mapping[str, str] | None = None
 ) -> None:
-    """Create the missing parts of a queue. Without permission, an existing topic is enough."""
+    """Create the missing parts of a queue for a sender.
+
+    Without permission, an existing topic is enough, because a worker checks the rest.
+    """
     try:
         await create_queue(admin, NewTopic(name, 0, 0, configs or {}))
-    except (
-        ClusterAuthorizationError,
-        GroupAuthorizationError,
-        TopicAuthorizationError,
-    ) as error:
-        try:
-            await admin.describe_topics([name])
-        except UnknownTopicOrPartitionError:
+    except DENIED as error:
+        if not await topic_exists(admin, name):
             raise type(error)(
                 f"queue {name} does not exist, and this client may not create it ({error}); "
                 "ask an administrator to create the queue"
             ) from error
-        _log.warning(
-            "the settings of queue %s cannot be checked or completed (%s). If it was not "
-            "created as a queue, earlier jobs are skipped and failed jobs are dropped. Ask an "
-            "administrator to create the queue, and grant DESCRIBE_CONFIGS on its group or "
-            "set allow_auto_create_topics=False",
-            name,
-            error,
-        )
+
+
+async def _checked_settings(
+    admin: ShareGroupAdmin, name: str, chosen: Mapping[str, str]
+) -> dict[str, str]:
+    """Return the settings of a new queue's group; raise if the group cannot have them."""
+    settings = {**GROUP_DEFAULTS, DEAD_LETTER_TOPIC: DEAD_LETTER_PREFIX + name, **chosen}
+    await _check_group_type(admin, name)
+    await _set_missing(admin, ConfigResource.group(name), settings, validate_only=True)
+    return settings
+
+
+async def _complete_group(
+    admin: ShareGroupAdmin,
+    name: str,
+    settings: Mapping[str, str],
+    replication_factor: int,
+    *,
+    is_new: bool,
+) -> bool:
+    """Create the dead-letter topic, then set the settings; return whether anything was missing."""
+    changed = is_new
+    if dead_letters := settings.get(DEAD_LETTER_TOPIC):
+        letters = NewTopic(dead_letters, 1, replication_factor, DEAD_LETTER_DEFAULTS)
+        changed |= await _create_dead_letter_topic(admin, letters, is_new=is_new)
+    if is_new:
+        await _set_missing(admin, ConfigResource.group(name), settings)
+    return changed
 
 
 def _check_name(name: str) -> None:
@@ -169,16 +176,6 @@ def _check_name(name: str) -> None:
         raise InvalidTopicError(
             f"the queue name has {len(name)} characters; use at most {QUEUE_NAME_CHARACTERS_MAX}"
         )
-
-
-async def _may_keep_unfinished(admin: ShareGroupAdmin, group: ConfigResource) -> bool:
-    """The setting needs a right to the topic, which a user may lack."""
-    try:
-        changes = [ConfigChange(KEEP_UNFINISHED, "true")]
-        await admin.alter_configs({group: changes}, validate_only=True)
-    except TopicAuthorizationError:
-        return False
-    return True
 
 
 async def _check_group_type(admin: ShareGroupAdmin, name: str) -> None:

@@ -82,7 +82,7 @@ class ShareConsumer:
         blocked_timeout_ms: int = 0,
     ) -> None:
         self._blocked_timeout_ms = blocked_timeout_ms
-        self._check_queue = QueueCheck(group_id, settings, creates=creates_queue)
+        self._check_queue = QueueCheck(topic, group_id, settings, creates=creates_queue)
         self.unsettled = 0
         self._unsent = 0
         self._waiting = waiting

@@ -43,7 +43,7 @@ class Dispatcher:
             received=self._received,
             crashed=crashed,
             waiting=lambda: len(self.slots.waiting),
-            creates_queue=settings.allow_auto_create_topics and settings.group_id is None,
+            creates_queue=settings.allow_auto_create_topics,
             blocked_timeout_ms=int(min(settings.blocked_timeout_ms, settings.time_limit_ms or inf)),
         )
         self._prefetch = Prefetch(settings.slots)

@@ -150,6 +150,7 @@ class Worker:
             NoBrokersAvailableError: no broker responded within ``connect_timeout_ms``.
             UnknownTopicOrPartitionError: the queue does not exist, and may not be created.
             TopicAuthorizationError, GroupAuthorizationError: a permission is missing.
+            InvalidRequestError: jobs have expired before the topic became a queue.
             ClientClosedError: the worker was stopped; create a new one.
             OttlaError: another permanent error prevents creating or joining the queue.
 

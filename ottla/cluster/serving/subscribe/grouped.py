@@ -141,8 +141,6 @@ class GroupSubscription(BaseSubscription, Generic[Lane]):
                     "only a queue can retry or reject records; to get unacknowledged records "
                     "again, subscribe again"
                 )
-            if outcome_type is AcknowledgeType.REJECT:
-                self._shared.queues.check_can_reject(self.request.group)
         self.check()
         now_ms, settle = self._shared.clock.now_ms(), self._ledger.settle
         runs = [

@@ -1,15 +1,14 @@
 """Gives the share group of a subscription what it needs to lose no job, with the caller's rights.
 
-That is a dead-letter topic and, if the group has its topic's name, protection from retention. Where
-the group starts and how it retries stay as they are, so ``ottla queue create`` or a worker can
-still complete the queue. A group that has a setting for dead letters is left alone.
+That is a dead-letter topic, a queue's retries and, if the group has its topic's name, protection
+from retention. Where the group starts stays as it is, because the subscription chooses that. A
+group that has a setting for dead letters is left alone.
 
-A caller without the rights can still subscribe, but cannot reject a record, which would drop it.
+A caller without the rights cannot subscribe, because its failed records would be dropped.
 """
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.api.access import CALLER, Caller
@@ -20,10 +19,8 @@ from ottla.controller.requests import NewTopic
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import (
     InvalidConfigError,
-    InvalidRequestError,
     OttlaError,
     TopicAlreadyExistsError,
-    TopicAuthorizationError,
 )
 from ottla.model.image import TopicImage
 from ottla.model.queues import (
@@ -32,14 +29,11 @@ from ottla.model.queues import (
     DEAD_LETTER_PREFIX,
     DEAD_LETTER_TOPIC,
     KEEP_UNFINISHED,
+    RETRY_DEFAULTS,
 )
-from ottla.runtime.logging import Event, Severity, emit
 
 SETUP_TIMEOUT_MS: Final = 10_000
 """For creating the dead-letter topic; it outlasts the election of a controller."""
-
-NO_DEAD_LETTERS: Final = Event("share.no_dead_letter_topic", Severity.WARNING)
-"""A subscriber could not give its group a dead-letter topic, so failed records are dropped."""
 
 
 class QueueSetup:
@@ -51,7 +45,7 @@ class QueueSetup:
         """Those that apply the caller's rights; set when they exist."""
 
     async def ensure(self, group: str, topic: TopicImage, caller: Caller) -> int:
-        """Return the metadata offset that a leader needs for the group; raise transient errors."""
+        """Return the metadata offset that a leader needs for the group."""
         if not self._is_set_up(group):
             token = CALLER.set(caller)
             try:
@@ -59,19 +53,14 @@ class QueueSetup:
             except OttlaError as error:
                 if error.retriable:
                     raise
-                emit(NO_DEAD_LETTERS, about=group, group=group, reason=str(error))
+                raise type(error)(
+                    f"share group {group[:100]!r} has no dead-letter topic, and this subscription "
+                    f"could not create one ({error}); ask an administrator to create the queue, or "
+                    f"to set {DEAD_LETTER_TOPIC} for the group (an empty value drops failed jobs)"
+                ) from error
             finally:
                 CALLER.reset(token)
         return self._metadata.image.metadata_offset
-
-    def check_can_reject(self, group: str) -> None:
-        """Raise :exc:`InvalidRequestError` if a rejected record would be dropped by mistake."""
-        if not self._is_set_up(group):
-            raise InvalidRequestError(
-                f"share group {group[:100]!r} has no dead-letter topic, and this subscription "
-                "could not create one; ask an administrator to create the queue, or to set "
-                f"{DEAD_LETTER_TOPIC} for the group (an empty value drops rejected records)"
-            )
 
     def _is_set_up(self, group: str) -> bool:
         own = self._metadata.image.group_configs.get(group, {})
@@ -79,12 +68,13 @@ class QueueSetup:
 
     async def _set_up(self, group: str, topic: TopicImage) -> None:
         letters = DEAD_LETTER_PREFIX + group
-        settings = {DEAD_LETTER_TOPIC: letters, COPY_RECORD: "true"}
-        await self._alter(group, settings, validate_only=True)
         image = self._metadata.image
-        if group == topic.name and KEEP_UNFINISHED not in image.group_configs.get(group, {}):
-            with suppress(TopicAuthorizationError):
-                await self._alter(group, {KEEP_UNFINISHED: "true"})
+        wanted = {DEAD_LETTER_TOPIC: letters, COPY_RECORD: "true", **RETRY_DEFAULTS}
+        if group == topic.name:
+            wanted[KEEP_UNFINISHED] = "true"
+        own = image.group_configs.get(group, {})
+        settings = {key: value for key, value in wanted.items() if key not in own}
+        await self._alter(group, settings, validate_only=True)
         if letters not in image.topics:
             await self._create(letters, len(topic.partitions[0].replicas))
         elif not allows_dead_letters(image.topics[letters].configs):
