@@ -47,6 +47,7 @@ async def work(name: str, bootstrap: str, seen: set[bytes], *, says: Says, leave
             for records in (await consumer.getmany(timeout_ms=100, max_records=5)).values():
                 seen.update(record.value for record in records)
                 taken += len(records)
+        await consumer.commit()  # stopping would leave the last orders to another member
     print(f"{name} leaves after {taken} orders")
     return taken
 

@@ -8,13 +8,9 @@ wrong: the waiting task has ended.
 from __future__ import annotations
 
 import asyncio
-import inspect
-import sys
-from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
 T = TypeVar("T")
-Function = TypeVar("Function", bound=Callable[..., Awaitable[object]])
 F = TypeVar("F", bound="asyncio.Future[Any]")
 
 
@@ -82,13 +78,3 @@ def _drop_cancellation(task: asyncio.Task[Any]) -> None:
 def _retrieve(future: asyncio.Future[Any]) -> None:
     if not future.cancelled():
         future.exception()
-
-
-def as_coroutine_function(function: Function) -> Function:
-    """Mark a plain function that returns a coroutine, for frameworks that inspect their hooks."""
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(function)
-    else:  # Python 3.11 reads this flag only to inspect a function, not to call it.
-        code = function.__code__
-        function.__code__ = code.replace(co_flags=code.co_flags | inspect.CO_COROUTINE)
-    return function

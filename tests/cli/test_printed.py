@@ -1,6 +1,7 @@
 """``ottla consume --group`` commits no further than the last record that it printed."""
 
 import asyncio
+import io
 import os
 import sys
 
@@ -9,14 +10,16 @@ import pytest
 from ottla.cli.arguments import Beginning
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.output import write_output
 from ottla.cli.records.consume_run import Reading, _Reader
 from ottla.cli.records.format import values_writer
+from ottla.cli.records.pipe import OutputPipe
 from ottla.cli.records.printed import PrintedRecords
 from ottla.client import Consumer
 from ottla.client.producer.producer import Producer
 from ottla.record.filters import RecordFilter
 from tests.client.conftest import cluster, trio  # noqa: F401  # fixtures
-from tests.client.consumer.test_consumer import WEB_0, take
+from tests.client.consumer.test_consumer import WEB_0, reading, take
 from tests.client.consumer.test_groups import committed
 from tests.polling import until
 
@@ -36,7 +39,7 @@ async def fill(cluster, partitions=1):
 
 
 def consume(cluster, *, write=values_writer, records_max=None, **conditions):
-    reading = Reading(
+    wanted = Reading(
         topic="web",
         partition=None,
         start=Beginning(),
@@ -46,7 +49,7 @@ def consume(cluster, *, write=values_writer, records_max=None, **conditions):
         group="mine",
         wanted=RecordFilter(**conditions),
     )
-    return _Reader(reading).run(Connection(bootstrap=cluster.bootstrap))
+    return _Reader(wanted).run(Connection(bootstrap=cluster.bootstrap))
 
 
 @pytest.mark.parametrize(
@@ -96,12 +99,67 @@ async def test_records_that_could_not_be_written_are_not_committed(cluster):
     assert await committed(cluster) == {WEB_0: 0}
 
 
+def pipe_output():
+    """Make standard output a pipe, and return its other end. The fixture ``capfd`` restores it."""
+    read_end, write_end = os.pipe()
+    os.dup2(write_end, sys.stdout.fileno())
+    os.close(write_end)
+    return read_end
+
+
+async def test_max_commits_what_the_reader_of_a_pipe_has_taken(cluster, capfd):
+    await fill(cluster)
+    with io.FileIO(pipe_output()) as pipe:
+        await asyncio.gather(consume(cluster, records_max=3), asyncio.to_thread(pipe.read, 9_999))
+
+    assert await committed(cluster) == {WEB_0: 3}
+
+
+async def test_max_commits_nothing_if_the_reader_of_a_pipe_exits_early(cluster, capfd):
+    await fill(cluster)
+    read_end = pipe_output()
+    task = asyncio.create_task(consume(cluster, records_max=3))
+    await asyncio.to_thread(os.read, read_end, 1)
+
+    os.close(read_end)
+
+    with pytest.raises(CommandError, match="not committed"):
+        await task
+    assert await committed(cluster) == {WEB_0: 0}
+
+
+async def test_interrupt_commits_nothing_that_went_into_a_pipe(cluster, capfd):
+    await fill(cluster)
+    with io.FileIO(pipe_output()) as pipe:
+        task = asyncio.create_task(consume(cluster))
+        await asyncio.to_thread(pipe.read, 9_999)
+
+        task.cancel()
+        await asyncio.wait([task])
+
+    assert await committed(cluster) == {WEB_0: 0}
+
+
+async def test_records_count_only_when_they_have_left_the_pipe(cluster, capfd):
+    await fill(cluster)
+    async with reading(cluster, "web") as consumer:
+        records = await take(consumer, 3)
+    with io.FileIO(pipe_output()) as pipe:
+        printed = PrintedRecords(OutputPipe())
+        printed.many({WEB_0: records})
+        for record in records:
+            write_output(b"ab")
+            printed.printed([record], size_bytes=2, of_fetched=records)
+
+        pipe.read(3)
+
+        assert printed.unsettled() == {WEB_0: 1}
+
+
 @pytest.mark.slow
 async def test_records_in_a_pipe_whose_reader_exited_are_not_committed(cluster, capfd):
     await fill(cluster)
-    read_end, write_end = os.pipe()
-    os.dup2(write_end, sys.stdout.fileno())  # capfd restores the descriptor
-    os.close(write_end)
+    read_end = pipe_output()
     task = asyncio.create_task(consume(cluster))
     await asyncio.to_thread(os.read, read_end, 1)
 
@@ -118,7 +176,7 @@ async def test_partition_that_another_member_took_over_no_longer_limits_commits(
         "web", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest"
     ) as consumer:
         records = await take(consumer, 3)
-    printed = PrintedRecords(is_reader_gone=lambda: False)
+    printed = PrintedRecords(OutputPipe())
     printed.many({WEB_0: records})
     assert printed.unsettled() == {WEB_0: 0}
 

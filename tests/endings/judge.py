@@ -32,7 +32,6 @@ def successor_begins_at(address, topic, group=None):
         topic,
         bootstrap_servers=address,
         group_id=group or topic,
-        auto_offset_reset="earliest",
         enable_auto_commit=False,
     ) as successor:
         taken = successor.getmany(timeout_ms=PATIENCE_S * 1000, max_records=1)

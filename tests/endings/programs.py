@@ -37,18 +37,15 @@ class Ending(NamedTuple):
     caught: str = "()"
     """What the program catches and ignores, between its loop and its closing."""
     is_normal: bool = False
-    """The program has finished all that it was given."""
+    """The program has finished all that it was given, and confirms that."""
     is_abrupt: bool = False
     """The process ends without closing."""
-    is_hidden: bool = False
-    """The client cannot tell it from a normal one."""
 
 
 class Program(NamedTuple):
     name: str
     source: str
     ending: Ending
-    is_strict: bool = False
 
 
 def _handler(action):
@@ -59,10 +56,11 @@ FAIL = "raise ConnectionError('the database is down')"
 CTRL_C, SIGTERM = "send('SIGINT'); WAIT", "send('SIGTERM'); WAIT"
 
 ENDINGS = {
-    "break": Ending(after_record="break", is_normal=True),
-    "return": Ending(after_record="return", is_normal=True),
+    "break": Ending(after_record="break"),
+    "return": Ending(after_record="return"),
+    "commit and break": Ending(after_record="AWAIT consumer.commit(); break", is_normal=True),
     "exception": Ending(FAIL),
-    "caught exception": Ending(FAIL, caught="ConnectionError", is_hidden=True),
+    "caught exception": Ending(FAIL, caught="ConnectionError"),
     "exit in the record": Ending("sys.exit()"),
     "ctrl-c": Ending(CTRL_C),
     "handler exits": Ending(SIGTERM, before=_handler("sys.exit(0)")),
@@ -71,7 +69,7 @@ ENDINGS = {
     "kill beside a fork": Ending("fork_a_child_that_stays(); send('SIGKILL')", is_abrupt=True),
 }
 BLOCKING_ENDINGS = {
-    "caught ctrl-c": Ending(CTRL_C, caught="KeyboardInterrupt", is_hidden=True),
+    "caught ctrl-c": Ending(CTRL_C, caught="KeyboardInterrupt"),
     "handler closes": Ending(SIGTERM, before=_handler("(consumer.close(), os._exit(0))")),
     "thread closes": Ending(
         "threading.Thread(target=lambda: (consumer.close(), os._exit(0))).start(); WAIT"
@@ -132,12 +130,11 @@ ASYNCIO_CLOSINGS = {
             await asyncio.wait([asyncio.create_task(read())])
         """,
 }
-COMMON_ENDINGS = ("break", "exception", "ctrl-c")
+COMMON_ENDINGS = ("break", "commit and break", "exception", "ctrl-c")
 
 CONSUMER = """
 consumer = MODULE.Consumer(
-    TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC, auto_offset_reset="earliest",
-    max_poll_records=2, **OPTIONS
+    TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC, max_poll_records=2, **OPTIONS
 )
 
 ASYNC def process(record):
@@ -193,7 +190,7 @@ def _combinations(style):
             yield closing, CLOSINGS[closing], reading, name, ending
     for closing, name in product(rare, COMMON_ENDINGS):
         yield closing, rare[closing], "records", name, endings[name]
-    leaving = Ending(after_record="sys.exit(0)", is_normal=True)
+    leaving = Ending(after_record="sys.exit(0)")
     yield "finally", CLOSINGS["finally"], "records", "exit in the loop", leaving
 
 
@@ -202,10 +199,7 @@ def consumers():
     for style in WORDS:
         for closing, text, reading, name, ending in _combinations(style):
             source = _consumer(style, text, READINGS[reading], ending)
-            title = f"{style}, {closing}, {reading}, {name}"
-            yield Program(title, source, ending, is_strict=ending.is_hidden)
-            if name == "break" and reading == "records":
-                yield Program(f"{title}, strict", source, ending, is_strict=True)
+            yield Program(f"{style}, {closing}, {reading}, {name}", source, ending)
 
 
 IDLE_CONSUMER = """

@@ -17,9 +17,9 @@ from tests.queues.programs import PATIENCE_S, running
 pytestmark = pytest.mark.integration
 
 QUICK = {
-    "blocking, finally, records, exception",
+    "blocking, with, batches, caught exception",
     "blocking, with, batches, handler closes",
-    "asyncio, finally, records, break",
+    "asyncio, finally, records, commit and break",
     "asyncio, finally, batches, cancellation",
 }
 
@@ -40,24 +40,22 @@ def broker():
         yield cluster.brokers[0]
 
 
-def run_in_group(program, broker, directory, **options):
+def run_in_group(program, broker, directory):
     """Return how many records the program has finished, and where its successor begins."""
     topic = broker.topic()
     fill(broker.direct_grpc, topic)
     successor = partial(successor_begins_at, broker.direct_grpc, topic)
-    finished, begin = outcome(program, directory, broker.direct_grpc, topic, successor, **options)
+    finished, begin = outcome(program, directory, broker.direct_grpc, topic, successor)
     return len(finished), begin
 
 
 @each_of(programs.consumers())
 def test_successor_of_a_consumer_gets_every_unfinished_record(program, broker, tmp_path):
-    options = {"strict_auto_commit": True} if program.is_strict else {}
-
-    finished, begin = run_in_group(program, broker, tmp_path, **options)
+    finished, begin = run_in_group(program, broker, tmp_path)
 
     if program.ending.is_abrupt:
         assert begin <= finished
-    elif program.ending.is_normal and not program.is_strict:
+    elif program.ending.is_normal:
         assert begin == finished
     else:  # at the record or the batch that it had
         assert begin == (3 if ", records," in program.name else 2)

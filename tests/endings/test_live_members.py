@@ -27,7 +27,7 @@ WAIT_S = RECONNECT_TIMEOUT_MS / 1000 + 1.5
 MEMBER = """
 async def main():
     async with client.Consumer(
-        TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC, auto_offset_reset="earliest", **OPTIONS
+        TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC, **OPTIONS
     ) as consumer:
         await consumer.getone()
         await asyncio.sleep(0.5)

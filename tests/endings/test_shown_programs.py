@@ -81,7 +81,7 @@ def test_successor_of_a_shown_member_begins_where_the_page_promises(
     send(ottla_broker, "orders", 1)
     begin = successor_begins_at(ottla_broker.grpc, "orders", group)
 
-    if "enable_auto_commit=False" in source:
+    if is_transactional or "enable_auto_commit=False" in source:
         assert begin == 10  # it has committed before it printed
     elif "signal.signal" in source and ending in {"ctrl-c", "sigterm"}:
         assert begin == len(finished) == 10
@@ -105,7 +105,7 @@ def test_successor_of_the_consume_command_gets_every_unprinted_record(ending, ot
     with Producer(ottla_broker.grpc) as producer:
         for _ in range(1_000):  # more than a pipe holds
             producer.send(topic, "x" * 999)
-    command = ["consume", topic, "--group", topic, "--from-beginning"]
+    command = ["consume", topic, "--group", topic]
     command += ["--bootstrap", ottla_broker.grpc]
     with subprocess.Popen(
         [sys.executable, "-m", "ottla", *command], stdout=subprocess.PIPE

@@ -99,6 +99,7 @@ def test_offsets_that_a_consumer_committed_with_epochs_are_verified(cluster, adm
         send(cluster, "read", b"lost", b"lost")
         with member(auto_offset_reset="earliest") as consumer:
             assert [consumer.getone().offset for _ in range(3)] == [0, 1, 2]
+            consumer.commit()
 
     assert admin.group_offsets("g")[partition].offset == 1
     with pytest.raises(LogTruncatedError), member(auto_offset_reset="none") as consumer:

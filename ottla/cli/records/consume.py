@@ -156,8 +156,8 @@ def consume(
 
     With --group, it resumes at the committed offsets, or at the beginning if there are none, and
     runs until Ctrl-C or --max. It commits each partition up to the last printed record, which
-    includes earlier records that a filter skipped. It cannot tell how much the reader of a pipe has
-    processed, so use --max instead of 'head'.
+    includes earlier records that a filter skipped. Records in a pipe count when its reader has
+    taken them, and no longer once it has exited, so use --max instead of 'head'.
     """
     starts = _starts(Beginning() if from_beginning else None, offset, from_timestamp)
     _check_place(starts, partition, group)

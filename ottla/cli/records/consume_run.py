@@ -11,7 +11,6 @@ started, or when following, the command waits for as long as it takes, and repor
 from __future__ import annotations
 
 import asyncio
-import select
 import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -29,6 +28,7 @@ from ottla.cli.output import say, write_output
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.format import Decodings, Writer
 from ottla.cli.records.output_table import OutputTable, output_table
+from ottla.cli.records.pipe import OutputPipe
 from ottla.cli.records.printed import PrintedRecords
 from ottla.cli.records.unavailable import UnavailablePartitions
 from ottla.cli.status_line import Progress
@@ -42,7 +42,6 @@ from ottla.client.schemas.decoder import has_frames
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 from ottla.record.filters import RecordFilter
-from ottla.runtime.host import IS_UNIX
 
 RECORDS_AT_ONCE: Final = 10_000
 """Written with one system call, a few megabytes at most."""
@@ -116,7 +115,8 @@ class _Reader:
         self._unstarted: set[TopicPartition] = set()
         self._unavailable = UnavailablePartitions()
         self._watching: asyncio.Task[None] | None = None
-        self._printed = PrintedRecords(_is_reader_gone)
+        self._pipe = OutputPipe()
+        self._printed = PrintedRecords(self._pipe)
 
     async def run(self, connection: Connection) -> int:
         reading, wanted = self._reading, self._reading.wanted
@@ -192,10 +192,16 @@ class _Reader:
         try:
             with nullcontext() if sys.stdout.isatty() else self._progress:
                 await self._copy(consumer)
+            self._printed.polled()  # a slow reader does not make the member overdue
+            await self._pipe.wait_until_read()
         except asyncio.CancelledError:
-            self._printed.finish()
+            self._printed.interrupted()
             raise
-        self._printed.finish()
+        if self._pipe.is_reader_gone():
+            raise CommandError(
+                "the reader of the output exited before its end, so the last records are not "
+                "committed; let it read to the end, and limit the records only with --max"
+            )
 
     async def _go_to_start(
         self, consumer: Consumer, ends: Mapping[TopicPartition, int], connection: Connection
@@ -262,10 +268,11 @@ class _Reader:
                     if self._table is not None and self._decoding is not None:
                         self._decoding.check_complete(piece, decodings, reading.wanted)
                     wanted = self._matching(piece, decodings)[:left]
-                    self._write(wanted, decodings)
-                    self._printed.printed(wanted, of_fetched=records)
+                    size_bytes = self._write(wanted, decodings)
+                    if reading.group is not None:
+                        self._printed.printed(wanted, size_bytes=size_bytes, of_fetched=records)
                     left = None if left is None else left - len(wanted)
-            if (reading.wanted or not taken) and left != 0 and _is_reader_gone():
+            if (reading.wanted or not taken) and left != 0 and self._pipe.is_reader_gone():
                 raise BrokenPipeError
             for partition in taken or tuple(self._ends):
                 await self._stop_at_end(consumer, partition)
@@ -314,13 +321,15 @@ class _Reader:
             del self._ends[partition]
             consumer.pause(partition)
 
-    def _write(self, records: list[ConsumerRecord], decodings: Decodings) -> None:
+    def _write(self, records: list[ConsumerRecord], decodings: Decodings) -> int:
+        """Return how many bytes went to standard output."""
         if self._table is not None:
             self._progress.advance(len(records), self._table.add(records, decodings))
-            return
+            return 0
         content = self._reading.write(records, decodings if self._reading.prints_decoded else {})
         write_output(content)
         self._progress.advance(len(records), len(content))
+        return len(content)
 
 
 class _Membership(RebalanceListener):
@@ -361,19 +370,6 @@ async def _check_partition(consumer: Consumer, topic: str, partition: int) -> No
             f"topic {topic!r} has no partition {partition}: it has "
             f"{counted(len(present), 'partition')}, numbered from 0"
         )
-
-
-def _is_reader_gone() -> bool:
-    """Return whether standard output is a pipe whose reader has exited.
-
-    A write would reveal that, but no write happens while no record arrives or matches:
-    ``consume --follow | head -1`` would never exit.
-    """
-    if not IS_UNIX:
-        return False
-    look = select.poll()
-    look.register(sys.stdout.fileno(), 0)  # errors are always reported
-    return any(event & select.POLLERR for _, event in look.poll(0))
 
 
 def _offset(start: AtOffset, partition: TopicPartition, begin: int, end: int) -> int:

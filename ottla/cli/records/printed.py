@@ -4,31 +4,45 @@ The consumer commits periodically, at a rebalance and when it stops. Each time i
 :class:`DeliveredRecords` which records are not processed yet, so answering that one question covers
 filters, ``--max``, Ctrl-C and write errors alike.
 
-A pipe does not reveal how much its reader processed before it exited. After the reader has gone,
-commits therefore stay where they were, and the next run repeats the records since the last commit.
+Records in a pipe count when its reader has taken them. A reader that exits early, or that Ctrl-C
+ends too, may not have processed what it took. Commits then stay where they were, and the next run
+repeats the records since the last commit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
+from ottla.cli.records.pipe import OutputPipe
 from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
 
 
-class PrintedRecords(DeliveredRecords):
-    """Counts a record as processed once it, or a later one of its partition, is printed."""
+class _Write(NamedTuple):
+    partition: TopicPartition
+    next_offset: int
+    end_bytes: int
+    """How many bytes were written, up to and including this write."""
 
-    def __init__(self, is_reader_gone: Callable[[], bool]) -> None:
+
+class PrintedRecords(DeliveredRecords):
+    """Counts a record as processed once it, or a later one of its partition, was read."""
+
+    def __init__(self, pipe: OutputPipe) -> None:
         super().__init__()
-        self._is_reader_gone = is_reader_gone
+        self._pipe = pipe
         self._next: dict[TopicPartition, int] = {}
-        """The offset after the last printed record; before any, that of the first one fetched."""
+        """The offset after the last record that has left; before any, of the first one fetched."""
         self._unprinted: set[TopicPartition] = set()
         """Partitions with fetched records after the last printed one."""
+        self._unread: deque[_Write] = deque()
+        """The writes that may still be in the pipe."""
+        self._written_bytes = 0
         self._at_last_commit: dict[TopicPartition, int] = {}
-        self._is_finished = False
+        self._is_reader_interrupted = False
 
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Track records that the consumer hands out."""
@@ -39,12 +53,18 @@ class PrintedRecords(DeliveredRecords):
             self._unprinted.add(partition)
 
     def printed(
-        self, written: Sequence[ConsumerRecord], *, of_fetched: Sequence[ConsumerRecord]
+        self,
+        written: Sequence[ConsumerRecord],
+        *,
+        size_bytes: int,
+        of_fetched: Sequence[ConsumerRecord],
     ) -> None:
         """Track which of one partition's fetched records were written to the output."""
         if written:
             last = written[-1]
-            self._next[last.topic_partition] = last.offset + 1
+            self._written_bytes += size_bytes
+            self._unread.append(_Write(last.topic_partition, last.offset + 1, self._written_bytes))
+            self._note_reads()
             if last is of_fetched[-1]:
                 self._unprinted.discard(last.topic_partition)
 
@@ -52,9 +72,9 @@ class PrintedRecords(DeliveredRecords):
         """Return whether records were fetched since the partition was last assigned."""
         return partition in self._next
 
-    def finish(self) -> None:
-        """Allow a last commit even if the reader has exited: ``--max`` or Ctrl-C ends both."""
-        self._is_finished = True
+    def interrupted(self) -> None:
+        """Note that a signal ends the command, and so probably the reader of its pipe."""
+        self._is_reader_interrupted = self._pipe.exists
 
     def gone(self, partitions: Iterable[TopicPartition]) -> None:
         """Forget partitions that the group assigned to another member."""
@@ -62,16 +82,25 @@ class PrintedRecords(DeliveredRecords):
             self._next.pop(partition, None)
             self._at_last_commit.pop(partition, None)
             self._unprinted.discard(partition)
+        self._unread = deque(each for each in self._unread if each.partition in self._next)
 
     def unsettled(self) -> dict[TopicPartition, int]:
         """Return the highest offset that may be committed, where that is below the position."""
-        if not self._is_finished and self._is_reader_gone():
+        if self._is_reader_interrupted or self._pipe.is_reader_gone():
             return dict(self._at_last_commit)
+        self._note_reads()
         self._at_last_commit = dict(self._next)
-        return {partition: self._next[partition] for partition in self._unprinted}
+        behind = self._unprinted.union(each.partition for each in self._unread)
+        return {partition: self._next[partition] for partition in behind}
 
     async def settle(self, partitions: Iterable[TopicPartition]) -> None:
         """Return at once: records that are not printed yet are left to the next member."""
 
     async def settle_all(self) -> None:
         """Return at once, like :meth:`settle`."""
+
+    def _note_reads(self) -> None:
+        read_bytes = self._written_bytes - self._pipe.unread_bytes()
+        while self._unread and self._unread[0].end_bytes <= read_bytes:
+            write = self._unread.popleft()
+            self._next[write.partition] = write.next_offset

@@ -13,7 +13,6 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
-from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, overload
 
 from ottla.client.blocking.client import BlockingClient
@@ -124,7 +123,6 @@ class Consumer(BlockingClient, Generic[Key, Value]):
         self._consumer = AsyncioConsumer(*topics, bootstrap_servers=bootstrap_servers, **options)
         super().__init__(start=self._consumer.start, stop=self._consumer.stop)
         self._handed = self._consumer.delivered_records = DeliveredToThread()
-        self._is_strict = options.get("strict_auto_commit", False)
 
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
         super()._after_fork(refusal)
@@ -133,24 +131,7 @@ class Consumer(BlockingClient, Generic[Key, Value]):
 
     def stop(self) -> None:
         """Disconnect; a member leaves its group. See :meth:`ottla.client.Consumer.stop`."""
-        self._note_stopping()
         with self._handed.unlocked():
-            super().stop()
-
-    def _note_stopping(self) -> None:
-        if not self._is_stopped:
-            self._handed.thread_stopping(is_strict=self._is_strict)
-
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        # Whatever the application was doing when it failed, it was not done with it.
-        if error is None:
-            self.stop()
-        else:
             super().stop()
 
     # --- Reading ------------------------------------------------------------------------------
@@ -236,7 +217,6 @@ class Consumer(BlockingClient, Generic[Key, Value]):
         if self._thread is None and not self._is_stopped:
             self._consumer.unsubscribe()
         else:
-            self._note_stopping()
             with self._handed.unlocked():
                 self._call(leave)
 

@@ -15,7 +15,7 @@ Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.cons
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Coroutine, Generator, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from types import TracebackType
@@ -59,7 +59,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import as_coroutine_function, may_go_unretrieved, shield
+from ottla.runtime.futures import may_go_unretrieved, shield
 
 if TYPE_CHECKING:
     from typing_extensions import TypeForm
@@ -217,25 +217,17 @@ class Consumer(Generic[Key, Value]):
                         ):
                             await fetcher.wait_for_updates()
 
-    @as_coroutine_function
-    def stop(self) -> Coroutine[Any, Any, None]:
+    async def stop(self) -> None:
         """Disconnect, and discard prefetched records. Does nothing if already stopped.
 
         A group member leaves its group. With ``enable_auto_commit``, it first commits the records
-        returned so far. The last record or batch is left to the next member if this is called
-        during an exception, after a cancellation, in a signal handler, while another task or thread
-        has it, or with ``strict_auto_commit``.
+        before the last record or batch. That one is left to the next member, unless you have called
+        :meth:`commit`.
 
         Waits up to ``request_timeout_ms`` for an unreachable coordinator, and likewise for a
         rebalance listener. If the listener fails, raises :exc:`RebalanceListenerError` after the
         rest of the shutdown.
         """
-        # Not in the coroutine: gather() runs that in a task, which lacks the caller's exception.
-        if not self._is_stopped:
-            self.delivered_records.stopping(is_strict=self._settings.strict_auto_commit)
-        return self._stop()
-
-    async def _stop(self) -> None:
         session, was_stopped = self._session, self._is_stopped
         self._is_stopped = True
         if session is None or was_stopped:
@@ -256,8 +248,7 @@ class Consumer(Generic[Key, Value]):
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        # Whatever the application was doing when it failed, it was not done with it.
-        await (Consumer.stop(self) if error is None else self._stop())
+        await self.stop()
 
     # --- Reading ------------------------------------------------------------------------------
 
@@ -496,7 +487,8 @@ class Consumer(Generic[Key, Value]):
     def group_metadata(self) -> ConsumerGroupMetadata:
         """Return the metadata that a producer needs to commit for this member in a transaction.
 
-        See :meth:`ottla.client.Producer.send_offsets_to_transaction`.
+        See :meth:`ottla.client.Producer.send_offsets_to_transaction`. From the first call on, the
+        consumer commits nothing automatically, which would skip an aborted transaction's input.
 
         Raises:
             InvalidRequestError: the consumer has no ``group_id``.
@@ -506,6 +498,7 @@ class Consumer(Generic[Key, Value]):
         self._usable()
         assert self._session is not None
         group_id = self._session.coordinator_for("commit").group_id
+        self.delivered_records.is_transactional = True
         group = self._session.group
         metadata = group.metadata() if group else MetadataWithEpochs(group_id)
         metadata.epochs = self._epochs()

@@ -2,7 +2,7 @@
 
 A record counts as processed when the application asks for the next one. Committing it earlier would
 lose it if the process died. So automatic commits and partition revocations wait until the
-application asks again. :mod:`~ottla.client.consumer.endings` decides for one that stops instead.
+application asks again. Stopping confirms nothing, because a program also stops after a failure.
 
 An application in another thread receives records in lists, and the ones that it has not seen yet
 *wait* there. :class:`DeliveredToThread` both queues and tracks those records.
@@ -18,7 +18,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final
 
-from ottla.client.consumer.endings import Recipient
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.model.ids import TopicPartition
 
@@ -36,7 +35,8 @@ class DeliveredRecords:
         self._has_lost = False
         self._polled = asyncio.Event()
         self._is_awaited = False
-        self._recipient = Recipient()
+        self.is_transactional = False
+        """Whether transactions commit the offsets, so that asking for more confirms nothing."""
 
     # --- What the consumer reports ----------------------------------------------------------------
 
@@ -52,21 +52,14 @@ class DeliveredRecords:
         """The application is done with all it has."""
         self.polled()
 
-    def stopping(self, *, is_strict: bool) -> None:
-        """The calling code stops reading: it is done, unless something shows otherwise."""
-        if not is_strict and self._recipient.has_finished():
-            self.settled()
-
     def one(self, record: ConsumerRecord) -> None:
         """Hand out one record."""
         self._handed_at_s = time.monotonic()
-        self._recipient.note_task()
         self._record = record
 
     def next(self, record: ConsumerRecord) -> None:
         """Hand out one record to an application that is done with those it has."""
         self._handed_at_s = time.monotonic()
-        self._recipient.note_task()
         self._record = record
         if self._records or self._has_lost:
             self._records = {}
@@ -77,7 +70,6 @@ class DeliveredRecords:
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Hand out several."""
         self._handed_at_s = time.monotonic()
-        self._recipient.note_task()
         self._records = records
 
     def pause(self, partitions: Iterable[TopicPartition]) -> None:
@@ -164,7 +156,6 @@ class DeliveredToThread(DeliveredRecords):
             for partition, records in self._waiting.items():
                 if records and partition not in self._paused:
                     self._handed_at_s = time.monotonic()
-                    self._recipient.note_thread()
                     self._in_hand = {partition: records[0].offset}
                     record = records.popleft()
                     if not records:
@@ -180,7 +171,6 @@ class DeliveredToThread(DeliveredRecords):
             self._in_hand = {}
             self._has_lost = False
             self._handed_at_s = time.monotonic()
-            self._recipient.note_thread()
             return self._take(records_max, partitions_max)
 
     @contextmanager
@@ -202,13 +192,6 @@ class DeliveredToThread(DeliveredRecords):
         """The application is done with all it has."""
         with self._lock:
             self._in_hand = {}
-
-    def thread_stopping(self, *, is_strict: bool) -> None:
-        """Note, in the application's thread, that the application stops reading.
-
-        It is done with its records, unless something shows otherwise.
-        """
-        super().stopping(is_strict=is_strict)
 
     def _take(
         self, records_max: int | None, partitions_max: int | None
@@ -238,9 +221,6 @@ class DeliveredToThread(DeliveredRecords):
 
     def polled(self) -> None:
         """Nothing: that is what :meth:`take` and :meth:`take_one` say."""
-
-    def stopping(self, *, is_strict: bool) -> None:
-        """Nothing: only the application's thread can tell, in :meth:`thread_stopping`."""
 
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Nothing: they are not in the application's hands yet."""

@@ -210,8 +210,7 @@ class GroupSession:
 
     async def _end(self, owned: Sequence[TopicPartition]) -> None:
         """Give everything up."""
-        if self._settings.enable_auto_commit:
-            await self._commits.quietly(owned)
+        await self._commits.automatically(owned)
         remaining = [partition for partition in owned if partition not in self._revoked]
         try:
             async with asyncio.timeout(self._settings.request_timeout_ms / 1000):
@@ -257,7 +256,7 @@ class GroupSession:
         while True:
             await asyncio.sleep(self._settings.auto_commit_interval_ms / 1000)
             if self._member.is_joined:
-                await self._commits.quietly(self._member.owned)
+                await self._commits.automatically(self._member.owned)
 
     # --- Heartbeats -----------------------------------------------------------------------------
 
@@ -410,8 +409,7 @@ class GroupSession:
         owned = list(self._member.owned)
         for partition in owned:
             self._fetcher.withhold(self._fetcher.readers[partition])
-        if self._settings.enable_auto_commit:
-            await self._commits.quietly(owned)
+        await self._commits.automatically(owned)
         await self._leave()
         await self._lose()
         await self._handed.settle_all()
@@ -439,11 +437,9 @@ class GroupSession:
             reader = self._fetcher.readers[partition]
             self._fetcher.seek(reader, offset, reader.epochs.before(offset))
         await self._handed.settle(partitions)
-        if self._settings.enable_auto_commit:
-            # A topic that was created again under the same name has nothing to do with what we have
-            # read.
-            target = self._member.target
-            await self._commits.quietly([each for each in partitions if each not in target])
+        # A topic that was created again under the same name has nothing to do with what we read.
+        target = self._member.target
+        await self._commits.automatically([each for each in partitions if each not in target])
         await self._commits.settled()
         self._revoked.update(partitions)
         await self._listening.revoked(partitions)

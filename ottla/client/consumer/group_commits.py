@@ -135,9 +135,10 @@ class GroupCommits:
                 }
             await self._commit(requested)
 
-    async def quietly(self, partitions: Iterable[TopicPartition]) -> None:
-        """Commit what the application is done with; if that fails, log it."""
-        await self._finished(self._quietly(list(partitions)))
+    async def automatically(self, partitions: Iterable[TopicPartition]) -> None:
+        """Commit what the application is done with, unless it commits itself; log a failure."""
+        if self._settings.enable_auto_commit and not self._handed.is_transactional:
+            await self._finished(self._quietly(list(partitions)))
 
     async def _quietly(self, partitions: Sequence[TopicPartition]) -> None:
         async with self._lock:

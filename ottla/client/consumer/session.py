@@ -133,7 +133,6 @@ class ConsumerSession:
             self._drop_partitions(topics)
         elif self.leaving is None:
             self._handed.pause(self.fetcher.readers)
-            self._handed.stopping(is_strict=self._settings.strict_auto_commit)
             for reader in self.fetcher.readers.values():
                 self.fetcher.withhold(reader)
             leave = self._leave(self.group, topics)

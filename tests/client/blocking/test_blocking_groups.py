@@ -99,6 +99,7 @@ def test_piece_that_was_not_handed_out_is_not_committed() -> None:
             wait_until(lambda: consumer.assignment() == BOTH)
             time.sleep(0.05)
             (record, *_) = next(consumer.batches())
+            consumer.commit()
 
         found = committed(served)
         assert {each: offset for each, offset in found.items() if offset} == {
@@ -198,7 +199,7 @@ def test_listener_uses_the_consumer_from_its_own_thread() -> None:
         consumer = reader(served, enable_auto_commit=False)
         consumer.subscribe("web", listener=listener)
         with consumer:
-            assert consumer.getone().offset == 3
+            assert [consumer.getone().offset for _ in range(2)] == [3, 4]
 
         assert listener.told == ["assigned 1", "revoked 1"]
         assert committed(served) == {WEB_0: 4}
@@ -220,7 +221,7 @@ def test_blocking_member_commits_what_it_was_done_with() -> None:
             again = consumer.getone()
 
     assert [record.offset for record in records] == [0, 1, 2, 3]
-    assert again.offset == 4
+    assert again.offset == 3
 
 
 def test_blocking_member_that_fails_reads_the_record_again() -> None:

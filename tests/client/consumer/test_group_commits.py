@@ -48,17 +48,13 @@ async def fill_all(cluster: FakeCluster, count: int) -> None:
 # --- Where the application is ---------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("by_hand", [True, False])
-async def test_piece_that_was_not_handed_out_is_not_committed(
-    trio: FakeCluster, *, by_hand: bool
-) -> None:
+async def test_piece_that_was_not_handed_out_is_not_committed(trio: FakeCluster) -> None:
     await fill_all(trio, 5)
-    async with member(trio, "web", enable_auto_commit=not by_hand) as consumer:
+    async with member(trio, "web") as consumer:
         await reads(consumer, ALL)
         await asyncio.sleep(0.02)
         records = await anext(consumer.batches())
-        if by_hand:
-            await consumer.commit()
+        await consumer.commit()
 
     behind = {partition: offset for partition, offset in (await committed(trio)).items() if offset}
     assert behind == {records[0].topic_partition: 5}
@@ -394,6 +390,7 @@ async def test_listener_is_called_at_the_end_and_may_commit(cluster: FakeCluster
     consumer.subscribe("web", listener=listener)
     async with consumer:
         await take(consumer, 4)
+        await consumer.getone()
 
     assert listener.told[-1] == ("revoked", {WEB_0})
     assert await committed(cluster) == {WEB_0: 4}

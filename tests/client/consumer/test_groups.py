@@ -187,6 +187,7 @@ async def test_group_goes_on_where_it_has_committed(cluster: FakeCluster) -> Non
     await fill(cluster, 10)
     async with member(cluster, "web") as consumer:
         await take(consumer, 4)
+        await consumer.getone()
     async with member(cluster, "web") as consumer:
         records = await take(consumer, 6)
 
@@ -219,14 +220,14 @@ async def test_record_on_which_the_application_failed_is_read_again(cluster: Fak
     assert await committed(cluster) == {WEB_0: 5}
 
 
-async def test_record_after_which_the_application_ends_is_committed(cluster: FakeCluster) -> None:
+async def test_record_after_which_the_loop_is_left_is_read_again(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web") as consumer:
         async for record in consumer:
             if record.offset == 5:
                 break
 
-    assert await committed(cluster) == {WEB_0: 6}
+    assert await committed(cluster) == {WEB_0: 5}
 
 
 async def test_without_automatic_commits_nothing_is_committed(cluster: FakeCluster) -> None:

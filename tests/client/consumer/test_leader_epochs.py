@@ -25,6 +25,7 @@ async def committed_at_ten(cluster):
     await fill(cluster, 10, batch_size=1)
     async with member(cluster, "web") as consumer:
         await take(consumer, 10)
+        await consumer.commit()
 
 
 @pytest.mark.parametrize(("count", "epoch"), [(3, 0), (4, 1)])
@@ -32,6 +33,7 @@ async def test_automatic_commit_has_the_epoch_of_the_last_processed_record(trio,
     await two_epochs(trio)
     async with member(trio, "web") as consumer:
         await take(consumer, count)
+        await consumer.getone()
 
     async with member(trio) as other:
         assert await other.committed([WEB_0]) == {WEB_0: OffsetAndMetadata(count, epoch)}

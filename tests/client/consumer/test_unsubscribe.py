@@ -24,6 +24,7 @@ async def test_member_commits_calls_its_listener_and_leaves(trio):
     async with member(trio) as consumer, Admin(trio.bootstrap) as admin:
         consumer.subscribe("web", listener=listener)
         await take(consumer, 4)
+        await consumer.getone()
         await consumer.unsubscribe()
 
         assert consumer.assignment() == set()
@@ -51,6 +52,7 @@ async def test_stop_completes_a_call_that_was_not_awaited(trio):
     await fill(trio, 10)
     async with member(trio, "web") as consumer:
         await take(consumer, 4)
+        await consumer.getone()
         consumer.unsubscribe()
 
     assert (await committed(trio))[WEB_0] == 4
@@ -137,11 +139,12 @@ async def test_failure_of_the_listener_is_raised(trio):
             await consumer.unsubscribe()
 
 
-def test_blocking_consumer_commits_only_the_records_that_it_returned():
+def test_blocking_consumer_commits_only_the_processed_records():
     with ServedCluster() as served:
         served.do(lambda cluster: cluster.create("web"))
         _fill(served, 10)
         with reader(served, "web") as consumer:
+            consumer.getone()
             consumer.getone()
             consumer.unsubscribe()
 
