@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple, TypeAlias
 
@@ -61,6 +61,14 @@ DecodedParts: TypeAlias = dict[tuple[int, Part], Decoded]
 """By the record's position in its delivery."""
 
 
+class _Target(NamedTuple):
+    part: Part
+    subject: str
+    version: int
+    message: str | None
+    is_implied: bool
+
+
 class Converting:
     """One for a broker, on its event loop."""
 
@@ -70,26 +78,37 @@ class Converting:
         self._turns = asyncio.Semaphore(CONVERSIONS_MAX)
 
     async def encode(
-        self, topic: str, records: Iterable[RecordToPublish], query: WriteQuery
+        self,
+        topic: str,
+        records: Iterable[RecordToPublish],
+        query: WriteQuery,
+        implied: Collection[Part],
     ) -> list[RecordToPublish]:
-        """Return the records with the keys and values that the query names encoded."""
+        """Return the records with the parts encoded that the query names, or that are implied."""
         async with self._turn():
             result = [record async for record in paced(records)]
-            if query.key_schema:
-                await self._encode(result, "key", f"{topic}-key", LATEST, None)
-            if "value" in query.parts_with_schema:
+            parts = {*query.parts_with_schema, *implied}
+            if "key" in parts:
+                key = _Target("key", f"{topic}-key", LATEST, None, "key" in implied)
+                await self._encode(result, key)
+            if "value" in parts:
                 subject, version = query.subject or f"{topic}-value", query.schema_version or LATEST
-                await self._encode(result, "value", subject, version, query.message or None)
+                value = _Target(
+                    "value", subject, version, query.message or None, "value" in implied
+                )
+                await self._encode(result, value)
             return result
 
-    async def _encode(
-        self,
-        records: list[RecordToPublish],
-        part: Part,
-        subject: str,
-        version: int,
-        message: str | None,
-    ) -> None:
+    async def _encode(self, records: list[RecordToPublish], target: _Target) -> None:
+        part, subject, version, message, is_implied = target
+        indexes = [
+            index
+            async for index, one in paced(enumerate(records))
+            if getattr(one, part) is not None
+            and not (is_implied and frame_of(getattr(one, part), one.headers, part))
+        ]
+        option = "schema" if part == "value" else "key_schema"
+        remedy = f"; correct it, or specify {option}=false to send it unchanged" * is_implied
         try:
             found = await self._schemas.version(subject, version)
         except RegistryError:
@@ -99,7 +118,6 @@ class Converting:
             ) from None
         schema = self._schemas.resolved(found.registered)
         prefix = prefix_of(found.registered.schema_id)
-        indexes = [index for index, one in enumerate(records) if getattr(one, part) is not None]
         texts: list[bytes] = [getattr(records[index], part) for index in indexes]
         if (longest := max(map(len, texts), default=0)) > CONVERTED_BYTES_MAX:
             raise MessageTooLargeError(
@@ -116,7 +134,7 @@ class Converting:
                 if one.body is None:
                     raise InvalidRequestError(
                         f"record {index} has a {part} that does not match version {found.version} "
-                        f"of subject {subject!r}: {one.problem}"
+                        f"of subject {subject!r}: {one.problem}{remedy}"
                     )
                 if (left_bytes := left_bytes - len(one.body)) < 0:
                     raise MessageTooLargeError(

@@ -5,6 +5,7 @@ Docstrings and descriptions here are published in that document.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Annotated, Final, Literal
 
@@ -40,6 +41,12 @@ def chosen_parts(*, has_key: bool, has_value: bool) -> list[Part]:
     return [part for part, is_chosen in parts.items() if is_chosen]
 
 
+HasSubject = Callable[[str], bool]
+"""Returns at once whether the broker knows a version of a subject."""
+
+KeySchema = Annotated[
+    bool | UnsetType, described("Encode keys by the subject `TOPIC-key`; by default, if it exists.")
+]
 Timeout = Annotated[Int32, described("How long the broker retries; 0 means 30,000.")]
 Timestamp = Annotated[Int64 | UnsetType, described("Default: the broker's time.")]
 HeaderTexts = Annotated[
@@ -64,9 +71,10 @@ class WriteQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     ] = 0
     timeout_ms: Timeout = 0
     schema: Annotated[
-        bool, described("Encode JSON values by the latest version of the subject `TOPIC-value`.")
-    ] = False
-    key_schema: Annotated[bool, described("Encode keys by the subject `TOPIC-key`.")] = False
+        bool | UnsetType,
+        described("Encode JSON values by the subject `TOPIC-value`; by default, if it exists."),
+    ] = UNSET
+    key_schema: KeySchema = UNSET
     subject: Annotated[str, described("Like `schema`, with this subject.")] = ""
     schema_version: Annotated[Int32, described("Like `schema`, with this version.")] = 0
     message: Annotated[
@@ -75,9 +83,19 @@ class WriteQuery(Struct, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def parts_with_schema(self) -> list[Part]:
-        """What is to be encoded."""
-        has_schema = bool(self.schema or self.subject or self.schema_version or self.message)
-        return chosen_parts(has_key=self.key_schema, has_value=has_schema)
+        """What must be encoded."""
+        is_named = bool(self.subject or self.schema_version or self.message)
+        return chosen_parts(
+            has_key=self.key_schema is True, has_value=self.schema is True or is_named
+        )
+
+    def implied_parts(self, topic: str, has_subject: HasSubject) -> list[Part]:
+        """Return what is encoded because its subject exists, unless it names a schema already."""
+        is_open = self.schema is UNSET and "value" not in self.parts_with_schema
+        return chosen_parts(
+            has_key=self.key_schema is UNSET and has_subject(f"{topic}-key"),
+            has_value=is_open and has_subject(f"{topic}-value"),
+        )
 
 
 class PublishQuery(WriteQuery, kw_only=True, forbid_unknown_fields=True):

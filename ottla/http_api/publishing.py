@@ -14,7 +14,13 @@ from ottla.http.api import Session
 from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
-from ottla.http_api.messages import PublishedRecord, PublishQuery, PublishResponse, RecordQuery
+from ottla.http_api.messages import (
+    HasSubject,
+    PublishedRecord,
+    PublishQuery,
+    PublishResponse,
+    RecordQuery,
+)
 from ottla.http_api.value_limit import value_check
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
@@ -39,12 +45,14 @@ class Publishing:
         *,
         access: Callable[[], AccessService],
         converting: Callable[[], Converting],
+        has_subject: HasSubject,
         body_bytes_max: int,
         memory: BrokerMemory,
     ) -> None:
         """The functions are called only for requests that have been admitted."""
         self._access = access
         self._converting = converting
+        self._has_subject = has_subject
         self._service = service
         self._body_bytes_max = body_bytes_max
         self._memory = memory
@@ -63,12 +71,13 @@ class Publishing:
             raise HttpRequestError(
                 415, f"only JSON can be encoded by a schema; specify {JSON} or {NDJSON}"
             )
+        implied = query.implied_parts(topic, self._has_subject)
         check = await value_check(
             request,
             self._service,
             topic,
             may_create=True,
-            is_stored="value" not in query.parts_with_schema,
+            is_stored="value" not in {*query.parts_with_schema, *implied},
             separator=b"\n" if kind in _LINES else b"",
         )
         body = await request.read_body(self._body_bytes_max, check)
@@ -102,12 +111,13 @@ class Publishing:
     async def _encoded(
         self, topic: str, body: bytes, records: Iterable[RecordToPublish], query: PublishQuery
     ) -> Iterable[RecordToPublish]:
-        if not query.parts_with_schema:
+        implied = query.implied_parts(topic, self._has_subject)
+        if not query.parts_with_schema and not implied:
             return records
         # Publishing checks this too, but only after the work of encoding.
         self._access().check(Operation.WRITE, Resource(ResourceType.TOPIC, topic))
         self._check_memory(body, copies=3)
-        return await self._converting().encode(topic, records, query)
+        return await self._converting().encode(topic, records, query, implied)
 
     def _check_memory(self, body: bytes, *, copies: int) -> None:
         """Reject a large body if the copies that decoding makes would exceed the limit."""

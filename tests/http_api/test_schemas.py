@@ -1,4 +1,4 @@
-"""On request, the HTTP API encodes and decodes records by their schemas, and otherwise does not."""
+"""The HTTP API encodes records by their topic's schemas, and decodes them on request."""
 
 import base64
 import io
@@ -89,8 +89,20 @@ async def test_topic_that_requires_a_schema_takes_json_only_if_it_is_to_be_encod
     path = "/v1/topics/strict"
     await register(api, path)
 
-    assert (await api.request("POST", f"{path}/records", ORDER)).status == 400
+    assert (await api.request("POST", f"{path}/records?schema=false", ORDER)).status == 400
     assert (await api.request("POST", f"{path}/records?schema=true", ORDER)).status == 200
+
+
+async def test_json_is_encoded_if_the_subject_exists_and_encoded_bytes_stay(api):
+    path, schema_id = await topic_with(api)
+    await api.ok("POST", f"{path}/records", ORDER)
+    (first,) = await records_of(api, path)
+
+    await api.ok("POST", f"{path}/batch", {"records": [{"value_base64": first["value_base64"]}]})
+    rejected = await api.request("POST", f"{path}/records", {"id": "seven"})
+
+    assert (first["value_schema_id"], rejected.status) == (schema_id, 400)
+    assert [it["value_base64"] for it in await records_of(api, path)] == [first["value_base64"]] * 2
 
 
 async def test_many_lines_keep_their_order_in_events(api):

@@ -38,7 +38,7 @@ from ottla.http_api.keys.messages import (
     ManyKeysQuery,
     ValueQuery,
 )
-from ottla.http_api.messages import ReceivedRecord, WriteQuery
+from ottla.http_api.messages import HasSubject, ReceivedRecord, WriteQuery
 from ottla.http_api.responding import RESPONSE_COPIES, charged, while_open
 from ottla.http_api.value_limit import value_check
 from ottla.model.acls import Operation, Resource, ResourceType
@@ -72,6 +72,7 @@ class KeyHandlers:
         access: Callable[[], AccessService],
         publish: Callable[[], PublishService],
         converting: Callable[[], Converting],
+        has_subject: HasSubject,
         body_bytes_max: int,
         memory: ResponseMemory,
     ) -> None:
@@ -80,6 +81,7 @@ class KeyHandlers:
         self._access = access
         self._publish = publish
         self._converting = converting
+        self._has_subject = has_subject
         self._body_bytes_max = body_bytes_max
         self._memory = memory
 
@@ -157,7 +159,9 @@ class KeyHandlers:
             raise InvalidRequestError(
                 "the request has no body; send an empty one for an empty value, or use DELETE"
             )
-        is_stored = "value" not in decode_query(request.raw_query, KeyWriteQuery).parts_with_schema
+        query = decode_query(request.raw_query, KeyWriteQuery)
+        implied = query.implied_parts(topic, self._has_subject)
+        is_stored = "value" not in {*query.parts_with_schema, *implied}
         check = await value_check(
             request, self._publish, topic, may_create=False, is_stored=is_stored
         )
@@ -188,8 +192,7 @@ class KeyHandlers:
             value,
             *headers_and_timestamp(query.header, query.timestamp_ms),
         )
-        if query.parts_with_schema:
-            (record,) = await self._encoded(Operation.WRITE, topic, [record], query)
+        (record,) = await self._encoded(Operation.WRITE, topic, [record], query)
         assert record.key is not None
         append = KeyAppend([record], publisher=query.publisher, sequence=query.sequence)
         at = KeyTopic(topic, "", query.timeout_ms)
@@ -202,7 +205,7 @@ class KeyHandlers:
             201 if wanted.none_match == ANY_TAG else 200,
             _line(KeyWritten(done.partition, done.last_offset, tag)),
             # The header would claim that the body was stored unchanged (RFC 9110, section 9.3.4).
-            [] if "value" in query.parts_with_schema else [("ETag", tag)],
+            [("ETag", tag)] if record.value == value else [],
         )
 
     async def _get(self, request: Request, topic: str, key: bytes, query: ValueQuery) -> None:
@@ -256,18 +259,22 @@ class KeyHandlers:
     async def _stored_keys(self, topic: str, keys: list[bytes], query: KeyReadQuery) -> list[bytes]:
         if query.key_base64:
             keys = list(map(_from_base64, keys))
-        if not query.key_schema:
+        for_keys = WriteQuery(schema=False, key_schema=query.key_schema)
+        if not (for_keys.parts_with_schema or for_keys.implied_parts(topic, self._has_subject)):
             return keys
         records = list(map(RecordToPublish, keys))
-        encoded = await self._encoded(Operation.READ, topic, records, WriteQuery(key_schema=True))
+        encoded = await self._encoded(Operation.READ, topic, records, for_keys)
         return [record.key or b"" for record in encoded]
 
     async def _encoded(
         self, operation: Operation, topic: str, records: list[RecordToPublish], query: WriteQuery
     ) -> list[RecordToPublish]:
+        implied = query.implied_parts(topic, self._has_subject)
+        if not query.parts_with_schema and not implied:
+            return records
         # The service checks this too, but only after the work of encoding.
         self._access().check(operation, Resource(ResourceType.TOPIC, topic))
-        return await self._converting().encode(topic, records, query)
+        return await self._converting().encode(topic, records, query, implied)
 
     @contextmanager
     def _reservation(self) -> Iterator[Reservation]:

@@ -10,6 +10,7 @@ from ottla.http_api.messages import (
     FormatChoice,
     HeaderTexts,
     Int64,
+    KeySchema,
     Part,
     ReceivedRecord,
     Timeout,
@@ -43,14 +44,14 @@ class KeyReadQuery(Struct, kw_only=True, forbid_unknown_fields=True):
     """Applies to all reads."""
 
     key_base64: _Base64 = False
-    key_schema: Annotated[bool, described("Encode keys by the subject `TOPIC-key`.")] = False
+    key_schema: KeySchema = UNSET
     schema: Annotated[bool, described("Decode values that have a schema.")] = False
     timeout_ms: Timeout = 0
 
     @property
     def parts_with_schema(self) -> list[Part]:
         """What is to be decoded."""
-        return chosen_parts(has_key=self.key_schema, has_value=self.schema)
+        return chosen_parts(has_key=self.key_schema is True, has_value=self.schema)
 
 
 class ValueQuery(KeyReadQuery, kw_only=True, forbid_unknown_fields=True):
