@@ -4,6 +4,9 @@ Its value is JSON in the shape of the record's value, with the name of a type in
 ``{"total":"decimal(12,2)","days":["date"],"payment":{"at":"timestamptz"}}``. A field that it does
 not list is what its JSON shows, so a string is text even if it has only digits.
 
+A source that cannot tell what its strings mean puts the object in an array. That header is
+*partial*: it declares nothing about the fields that it does not list.
+
 The value ``"csv"`` declares no types. It marks a row of a CSV file, in which an empty text is null.
 
 Each record has the header, because compaction and retention may remove any other. So it also
@@ -14,7 +17,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -37,13 +40,20 @@ TYPE_NAME: Final = re.compile(
 contains JSON. A ``uuid`` is read as text."""
 
 
-def types_header(fields: Mapping[str, Declared]) -> tuple[str, bytes]:
+class Declaration(NamedTuple):
+    """What a header declares."""
+
+    fields: Mapping[str, Declared]
+    is_partial: bool
+
+
+def types_header(fields: Mapping[str, Declared], *, is_partial: bool = False) -> tuple[str, bytes]:
     """Return the header that declares the types of these fields."""
-    return TYPES_HEADER, msgspec.json.encode(fields)
+    return TYPES_HEADER, msgspec.json.encode([fields] if is_partial else fields)
 
 
-def declared_types(content: bytes | None) -> dict[str, Declared] | None:
-    """Return the types in a header's value, or ``None`` if it is not an object.
+def declared_types(content: bytes | None) -> Declaration | None:
+    """Return the types in a header's value, or ``None`` if it has no object.
 
     Unknown types are omitted, because a later release may add some.
     """
@@ -51,14 +61,15 @@ def declared_types(content: bytes | None) -> dict[str, Declared] | None:
         found = _known(msgspec.json.decode(content or b""), 0)
     except (ValueError, RecursionError):
         return None
-    return found if isinstance(found, dict) else None
+    fields = found[0] if isinstance(found, list) else found
+    return Declaration(fields, isinstance(found, list)) if isinstance(fields, dict) else None
 
 
 def _known(declared: object, depth: int) -> Declared | None:
     match declared:
         case str() if TYPE_NAME.fullmatch(declared):
             return declared
-        case [item] if depth < DEPTH_MAX and (inner := _known(item, depth + 1)):
+        case [item] if depth < DEPTH_MAX and (inner := _known(item, depth + 1)) is not None:
             return [inner]
         case dict() if depth < DEPTH_MAX:
             return {n: kind for n, each in declared.items() if (kind := _known(each, depth + 1))}

@@ -21,10 +21,13 @@ TEXT: Final = "text"
 CODE: Final = "code"
 FORMATTED: Final = "formatted"
 
-MISSING: Final = frozenset({
+MISSING_OR_ZERO: Final = frozenset({"none", "nil", "-", "--", "\N{EN DASH}", "\N{EM DASH}"})
+"""What some write for a missing value, and others, such as accountants, for zero."""
+
+MISSING: Final = MISSING_OR_ZERO | {
     "NA", "na", "N/A", "n/a", "N.A.", "n.a.", "#N/A", "#NA", "<NA>", "NaT", "NULL", "Null", "null",
-    "(null)", "None", "none", "nil", r"\N", "-", "--", "\N{EN DASH}", "\N{EM DASH}", "?", ".",
-})  # fmt: skip
+    "(null)", "None", r"\N", "?", ".",
+}  # fmt: skip
 """What R, pandas, spreadsheets, databases and statistics programs write for a missing value."""
 
 LAYOUTS_MAX: Final = 5_000

@@ -53,6 +53,9 @@ T = TypeVar("T")
 FETCH_WAIT_MS: Final = 500
 """How long a broker may wait for archived records before it responds without them."""
 
+TOMBSTONE_RETENTION_DEFAULT_MS: Final = 24 * 3_600_000
+"""The default of ``delete.retention.ms``."""
+
 
 class Cluster(BlockingClient):
     """See above. Only :meth:`submit`, :meth:`run` and :meth:`stop` are for other threads."""
@@ -119,17 +122,23 @@ class Cluster(BlockingClient):
         if (await self.topic(name)).topic_id != topic_id:
             raise TableError(f"topic {name!r} was deleted and recreated during the read; retry")
 
-    async def is_compacted(self, name: str) -> bool:
-        """Return whether a topic is compacted."""
-        resource = ConfigResource.topic(name)
+    async def tombstone_retention_ms(self, name: str, latest: bool | None) -> int | None:  # noqa: FBT001
+        """Return how long compaction keeps a tombstone; ``None`` if the topic is not compacted.
+
+        For a user who may not ask, ``latest`` decides whether it is, with the default retention.
+        """
+        resource, keys = ConfigResource.topic(name), ["cleanup.policy", "delete.retention.ms"]
         try:
-            found = await self.admin.describe_configs([resource], keys=["cleanup.policy"])
+            found = await self.admin.describe_configs([resource], keys=keys)
         except TopicAuthorizationError as error:
+            if latest is not None:
+                return TOMBSTONE_RETENTION_DEFAULT_MS if latest else None
             raise TableError(
                 f"cannot determine whether topic {name!r} is compacted ({error}); specify "
                 "latest=False for all records, or latest=True for the latest of each key"
             ) from error
-        return any("compact" in (entry.value or "") for entry in found[resource])
+        policy, retention_ms = map({e.key: e.value for e in found[resource]}.__getitem__, keys)
+        return int(retention_ms) if "compact" in policy else None
 
     async def offsets(
         self, name: str, numbers: Iterable[int], question: int, *, is_committed: bool = True

@@ -6,7 +6,7 @@ plainly used as text. Where SQL has no reference that could be converted, as in 
 a list, the whole column is, unless its text is known to give the same result.
 
 Only equality can go by the text. A number that is merely guessed may be a version, so 1.1 and 1.10
-differ. Wherever two such texts meet, a note names both, and says whether they were equal.
+may differ. Wherever two such texts meet, the result is in doubt, and the query fails.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from ottla.tables.column_types import JSON
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import Evidence
 from ottla.tables.lineage import OTHER, Field, Origin, Scalar, flat, merged, part_of, scalars_in
-from ottla.tables.natural_types import doubt_about, note_on_spellings, notes_on_conversion
+from ottla.tables.natural_types import doubt_about, doubt_about_spellings, doubts_on_conversion
 from ottla.tables.syntax import Node, Syntax, has_columns
 from ottla.tables.text_types import UNQUOTED, TextType
 
@@ -46,8 +46,8 @@ class Coercion:
         self.doubts: set[str] = set()
         self.hints: set[str] = set()
         """What may make the query fail."""
-        self._equated: set[tuple[Scalar, bool]] = set()
-        """Values that may be tested for equality, and whether that goes by their natural type."""
+        self._equated: set[Scalar] = set()
+        """Values that may be tested for equality."""
         self.edited: set[Field] = set()
         """The fields that are converted at some reference."""
         self.whole: set[Field] = set()
@@ -90,8 +90,6 @@ class Coercion:
         if not isinstance(operand.origin, Scalar):
             self.order_whole(operand.origin)
             return False
-        if self._keeps_order(operand.origin):
-            return False
         self.natural(operand)
         return type_of(operand.origin) is not None
 
@@ -124,9 +122,10 @@ class Coercion:
             return
         kind = _common_type([each.origin for each in operands if flat(each.origin).texts])
         is_in_order = bool(is_ordering and kind and "" not in whole.literals)
-        is_by_value = not self._keeps_order(whole) if is_in_order else _equals_by_value(whole)
+        is_by_value = is_in_order or _equals_by_value(whole)
         if not (is_ordering and whole.has_other and len(whole.fields) == 1):  # as in price > 10
-            self._equate(whole, is_by_value=is_by_value or whole.has_other)
+            self._equate(whole)
+        self._equate_with_fractions([] if is_ordering else operands, whole)
         if whole.has_other:
             for each in operands:
                 self.calculate(each)
@@ -177,7 +176,7 @@ class Coercion:
     def order_whole(self, origin: Origin) -> None:
         """Prepare values that are sorted where no expression names them."""
         for each in scalars_in(origin):
-            if not sorts_as_text(each) and not self._keeps_order(each):
+            if not sorts_as_text(each):
                 self.convert_whole(each)
 
     def unite(self, origin: Origin) -> None:
@@ -190,24 +189,25 @@ class Coercion:
         """Prepare values that are grouped, or joined where no expression names them."""
         for each in scalars_in(origin):
             is_by_value = each.has_other or _equals_by_value(each)
-            self._equate(each, is_by_value=is_by_value)
+            self._equate(each)
             if "" in each.literals or not compared_type(each):
                 if is_join or each.texts[1:]:
                     self._doubt_match(each)
             elif _text_would_mismatch(each, is_by_value=is_by_value, is_join=is_join):
                 self.whole.update(each.texts)
 
-    # --- Notes ---
+    # --- Doubts ---
 
-    def notes(self) -> Iterator[str]:
+    def all_doubts(self) -> Iterator[str]:
         """Yield what may make the result wrong."""
         yield from self.doubts
         for field in self.edited:
-            yield from notes_on_conversion(field.name, field.evidence)
-        for origin, are_equal in self._equated:
-            guessed = [each for each in _spelled(origin) if each.evidence.is_undeclared]
-            if guessed and (pair := _two_spellings(origin)):
-                yield note_on_spellings(guessed[0].name, pair, are_equal=are_equal)
+            yield from doubts_on_conversion(field.name, field.evidence)
+        for origin in self._equated:
+            guessed = [each for each in _spelled(origin) if each.evidence.is_undeclared_number]
+            is_open = guessed and not any(e.evidence.is_stated_number for e in _spelled(origin))
+            if is_open and (pair := _two_spellings(Scalar(frozenset(guessed), origin.literals))):
+                yield doubt_about_spellings(guessed[0].name, guessed[0].evidence, pair)
 
     def doubt_keys(self, keys: Sequence[Operand]) -> None:
         """In JSON, digits may be the key of an object or the index of an array."""
@@ -218,9 +218,18 @@ class Coercion:
                     f"is an index, or {field.name}::text to confirm that"
                 )
 
-    def _equate(self, origin: Origin, *, is_by_value: bool = True) -> None:
+    def _equate_with_fractions(self, operands: Sequence[Operand], whole: Scalar) -> None:
+        """In ``version = 17.1``, the number is a spelling too, unless all have as many places."""
+        constants = (each.node.get("literal") or {} for each in operands)
+        numbers = (str(each.get("text")) for each in constants if each.get("kind") != "STRING")
+        fractions = frozenset(each for each in numbers if re.fullmatch(r"\d+\.\d+", each))
+        for field in _spelled(whole) if fractions else ():
+            if not field.evidence.has_one_spelling:
+                self._equate(Scalar(frozenset([field]), fractions))
+
+    def _equate(self, origin: Origin) -> None:
         for each in scalars_in(origin):
-            self._equated.add((each, is_by_value))
+            self._equated.add(each)
             sides = [field.evidence for field in _spelled(each)]
             is_uneven = each.literals or sides[1:] or not all(e.are_integers for e in sides)
             for side in sides if is_uneven and any(e.is_undeclared for e in sides) else ():
@@ -245,7 +254,7 @@ class Coercion:
             elif type_of(field.alone) and not evidence.sorts_as_text:
                 self.doubts.add(
                     f"column {name} is compared as text, because the query combines it with other "
-                    "text; cast that, or specify typed=True"
+                    f'text; cast that, or specify types={{"{name}": "text"}} if it is meant as text'
                 )
             elif evidence.declared and evidence.type is None and evidence.layouts:
                 self.hints.add(f"column {name} is declared as text; cast it to calculate with it")
@@ -256,21 +265,6 @@ class Coercion:
             is_literal = origin.literals and "date" not in field.evidence.usual_shape
             if not type_of(field.alone) and not is_literal:
                 self._doubt(field.alone)
-
-    def _keeps_order(self, origin: Scalar) -> bool:
-        """A source that writes other numbers without quotes probably means these digits as text."""
-        if not _is_plain_text(origin) or not all(
-            each.is_beside_numbers and each.is_guess and each.are_integers
-            for each in (field.evidence for field in origin.texts)
-        ):
-            return False
-        for field in () if sorts_as_text(origin) else origin.texts:
-            self.doubts.add(
-                f"column {field.name} has digits in quotes, such as {field.evidence.example()}, "
-                "which are sorted as text; specify typed=True to sort them as numbers, or "
-                f'types={{"{field.name}": "text"}} if it is meant as text'
-            )
-        return True
 
 
 def evidence_of(origin: Origin) -> Evidence:

@@ -81,7 +81,7 @@ class Dataset(ds.Dataset):
             with self._topic.learning:
                 self.scanned.update(schema.names)
             for batch in self._topic.batches(
-                schema, self._ranges(condition, used), may_restart=True
+                schema, self._ranges(condition, used), may_restart=True, checks_doubts=False
             ):
                 table = pa.table(batch.columns, names)
                 yield from (

@@ -212,9 +212,10 @@ class Decoder:
         """Collect the evidence for natural types from records that have been learned."""
         before = None
         while self._given is None and before != (before := self._stored):
-            if len(wanted := self._natural.relevant(before, raw)):
-                values, groups = self._values(raw, wanted, lambda *_, **__: None)
-                self._natural.observe(values, Records(raw, groups))
+            records = Records(raw, [(kind, rows) for kind, rows, _ in self._groups(raw)])
+            if len(wanted := self._natural.relevant(before, records)):
+                values, _ = self._values(raw, wanted, lambda *_, **__: None)
+                self._natural.observe(values, records)
 
     def _learn_group(self, kind: Format, bodies: pa.Array) -> None:
         """Stop if the values without a schema get another format."""
@@ -361,9 +362,10 @@ class Decoder:
         wanted = pa.struct({name: stored.get(name, kind) for name, kind in shown.items()})
         values, groups = self._values(raw, wanted, report)
         result = dict(zip(wanted.names, values.flatten(), strict=True))
-        if self._given is None and len(relevant := self._natural.relevant(wanted, raw)):
+        records = Records(raw, groups)
+        if self._given is None and len(relevant := self._natural.relevant(wanted, records)):
             some = struct_of([result[name] for name in relevant.names], relevant, len(raw))
-            self._natural.observe(some, Records(raw, groups))
+            self._natural.observe(some, records)
             if fields_of(self._stored) != stored:  # floats have rounded a decimal
                 return self._natural_values(raw, shown, report)
             some = self._natural.convert(some, partial(report, is_valid=True, is_told=True))

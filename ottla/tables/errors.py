@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from ottla.client.errors import DeserializationError
 from ottla.model.errors import OttlaError
 
@@ -10,6 +12,12 @@ class TableError(OttlaError):
     """A read or a query is invalid, or cannot give a complete result."""
 
     name = "TABLE_ERROR"
+
+
+def raise_doubts(doubts: Sequence[str]) -> None:
+    """Raise :exc:`TableError` if anything may make a result wrong. Each doubt names its remedy."""
+    if doubts:
+        raise TableError("\n".join(doubts))
 
 
 class ColumnMismatchError(DeserializationError):

@@ -21,6 +21,7 @@ from ottla.record.shapes import (
     FORMATTED,
     LAYOUTS_MAX,
     MISSING,
+    MISSING_OR_ZERO,
     NINES,
     SHAPES,
     SPELLINGS_MAX,
@@ -56,8 +57,6 @@ class Evidence:
         self.layouts: set[str] = set()
         self.is_captured = False
         """Whether change capture wrote the values. Its only numbers in quotes are decimals."""
-        self.is_beside_numbers = False
-        """Whether the source writes other numbers without quotes."""
         self.missing: set[str | None] = set()
         """The ways in which values are missing: null, empty text, or a word such as NA."""
         self.two_spellings: str | None = None
@@ -179,6 +178,17 @@ class Evidence:
         return kind is not None and kind.family in ("number", "boolean")
 
     @property
+    def is_stated_number(self) -> bool:
+        """Whether the values are known to be numbers, as is then anything that they equal."""
+        kind = self.type if self._is_stated else None
+        return kind is not None and kind.family == "number"
+
+    @property
+    def is_undeclared_number(self) -> bool:
+        """Whether two spellings of one value may be meant to differ."""
+        return self.is_undeclared and self._shapes.kind == "number"
+
+    @property
     def is_guess(self) -> bool:
         """Whether the values may be meant as text, like the versions 1.1 and 1.10."""
         return self.is_undeclared and self._scales() != {2}  # money
@@ -210,7 +220,7 @@ class Evidence:
         spellings = (self._spellings or ())[:SPELLINGS_MAX]
         growing = (self.declared, self.layouts, self.missing, self._shapes.examples, self._rejected)
         sizes = map(len, (*growing, spellings))
-        return *sizes, self.is_captured, self.is_beside_numbers, self.two_spellings
+        return *sizes, self.is_captured, self.two_spellings
 
     @property
     def sorts_as_text(self) -> bool:
@@ -248,15 +258,20 @@ class Evidence:
         return self._odd_value()
 
     @property
-    def assumptions(self) -> list[str]:
-        """What :attr:`type` takes for granted, for notes."""
-        if self.type is None:
-            return []
-        found = [
-            f"{self._shapes.examples[each]} counts as missing" for each in self._shapes.missing
-        ]
+    def assumptions(self) -> dict[str, str]:
+        """What :attr:`type` would take for granted, each with the effect of confirming it."""
+        if self.told or (kind := self.type) is None:
+            return {}
+        found = {
+            f"{self._shapes.examples[each]} may be missing or zero": "if it is missing"
+            for each in self._shapes.missing
+            if each in MISSING_OR_ZERO and kind.family != "date"
+        }
+        clocks = (each for each in self.layouts if ":" in each)
+        if kind.family == "date" and len({bool(re.search(f":.*{ZONE}", x)) for x in clocks}) > 1:
+            found["only some times have a zone"] = "if the others are in UTC"
         if not self._is_stated and (number := self._shapes.doubtful_point):
-            found.append(f"{number} is read as a fraction, but its point may separate thousands")
+            found[f"the point in {number} may separate thousands"] = "if it begins a fraction"
         return found
 
     def example(self) -> str:
@@ -268,6 +283,11 @@ class Evidence:
     def usual_shape(self) -> str:
         """The most frequent shape other than text, if there is one."""
         return FORMATTED if self._ambiguous_point else self._shapes.usual
+
+    @property
+    def odd_shape(self) -> str | None:
+        """The shape that keeps the field text, although most values look like numbers or times."""
+        return self._shapes.odd
 
     def _odd_value(self) -> str | None:
         usual, odd = self._shapes.usual, self._shapes.odd

@@ -12,8 +12,6 @@ from collections.abc import Callable, Mapping
 from functools import reduce
 from typing import Final
 
-import pyarrow as pa
-
 from ottla.tables.coercion import (
     Coercion,
     Operand,
@@ -250,7 +248,7 @@ class Expressions:
         if name == "count" or node.get("ignore_nulls") or _SKIPS_NULLS.fullmatch(name):
             rules.pass_on(arguments[0])
         result = self._selecting(name, node, arguments) or self._passing(name, arguments)
-        return result or self._computing(name, node, arguments)
+        return result or self._computing(name, arguments)
 
     def _arguments(self, node: Node, scope: Scope) -> list[Operand]:
         *path, name = node.get("qualified_name", {}).get("path") or [""]
@@ -304,7 +302,12 @@ class Expressions:
             place = {"if": 0, "lag": 1, "lead": 1}.get(name, len(arguments))  # of what is no value
             for each in arguments[place : place + 1]:
                 rules.natural(each)
-            result = rules.choose(arguments[:place] + arguments[place + 1 :])
+            values = arguments[:place] + arguments[place + 1 :]
+            if name in ("lag", "lead") and _is_other_text(first.origin):
+                for each in values[1:]:  # the default is cast to the type of the first argument
+                    rules.natural(each)
+                return TEXT
+            result = rules.choose(values)
         elif name == "nullif" and not flat([a.origin for a in arguments]).has_other:
             a, b = (Operand(copied(each.node), each.origin) for each in (first, arguments[-1]))
             rules.compare([a, b], "COMPARE_EQUAL")
@@ -318,16 +321,13 @@ class Expressions:
             result = {n: each.origin for n, each in zip(names, arguments, strict=True)}
         return result
 
-    def _computing(self, name: str, node: Node, arguments: list[Operand]) -> Origin:
+    def _computing(self, name: str, arguments: list[Operand]) -> Origin:
         rules, first, every = self._rules, arguments[0], flat([a.origin for a in arguments])
         if _SEARCHES.fullmatch(name) and isinstance(first.origin, list):
             rules.pass_on(arguments[-1])
             rules.match(every, is_join=not every.literals)
             return first.origin if name.endswith("distinct") else OTHER
-        if name == "sum" and first.node["class"] == "COLUMN_REF" and (exact := _exact(every)):
-            self._syntax.wrap(first.node, f"try_cast(x::varchar as {exact})")
-            self._syntax.wrap(node, "x::varchar::double")
-        elif name in ("sum", "avg", "+", "-", "*", "/"):  # reading the catalog takes 60 ms
+        if name in ("sum", "avg", "+", "-", "*", "/"):  # reading the catalog takes 60 ms
             for each in arguments:
                 rules.calculate(each)
         elif name != "count" and not (name == "histogram" and sorts_as_text(every)):
@@ -356,12 +356,13 @@ class Expressions:
         return [TEXT] if results == {"VARCHAR[]"} else TEXT if "VARCHAR" in results else OTHER
 
 
+def _is_other_text(origin: Origin) -> bool:
+    """Return whether a value is text that comes from no field."""
+    if not isinstance(origin, Scalar) or origin.fields or origin.has_other:
+        return False
+    return bool(origin.literals or origin.has_text)
+
+
 def name_in(expression: Node) -> str:
     """Return the alias of an expression, or the name of the column that it is, in lower case."""
     return str(expression["alias"] or expression.get("column_names", [""])[-1]).lower()
-
-
-def _exact(origin: Scalar) -> str | None:
-    """Return the declared decimal type of a column of floats."""
-    kinds = [f.evidence.type if f.kind == pa.float64() else None for f in origin.fields]
-    return kinds[0].name if len(kinds) == 1 and kinds[0] and "decimal" in kinds[0].name else None

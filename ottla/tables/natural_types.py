@@ -1,8 +1,8 @@
 """The natural types of a topic's fields: numbers and times that JSON holds as text.
 
 A field is *watched* if its values are collected as evidence, which costs time, and *converted* if
-its column also gets the natural type. A path names a field; the items of a list or a map have the
-path of that list or map.
+its column also gets the natural type. A field with a declared or specified type always is. A path
+names a field; the items of a list or a map have the path of that list or map.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import types
 
-from ottla.record.declared_types import TYPES_HEADER, declared_types
-from ottla.record.shapes import TEXT
+from ottla.record.declared_types import TYPES_HEADER, Declaration, declared_types
+from ottla.record.shapes import FORMATTED, TEXT
 from ottla.record.tabular import HEADERS, OFFSET, PARTITION, RAW_VALUE
 from ottla.schemas.codec.base import SchemaMismatchError, unexpected
 from ottla.tables.batches import header_values
 from ottla.tables.column_types import JSON, NULL
 from ottla.tables.engine import evaluate
-from ottla.tables.evidence import Evidence
+from ottla.tables.evidence import TEXT_OR_TIME, Evidence
 from ottla.tables.formats import Format
 from ottla.tables.latest import has_captured_key
 from ottla.tables.leaves import Path, leaves_of, with_leaf_types, with_leaves
@@ -54,17 +54,17 @@ class Records:
         for kind, rows in self._groups:
             if name := kind.declared(path):
                 yield name, rows
-        for fields, rows in self._headers:
+        for (fields, is_partial), rows in self._headers:
             found: Any = fields
             for step in path:
                 found = found.get(step) if isinstance(found, dict) else None
                 while isinstance(found, list):
                     (found,) = found
-            if not isinstance(found, dict):
+            if not isinstance(found, dict) and (found or not is_partial):
                 yield found or TEXT, rows
 
     @cached_property
-    def _headers(self) -> list[tuple[object, Any]]:
+    def _headers(self) -> list[tuple[Declaration, Any]]:
         if self.raw[HEADERS].null_count == len(self.raw):
             return []
         values = header_values(self.raw[HEADERS].combine_chunks(), TYPES_HEADER).dictionary_encode()
@@ -79,13 +79,6 @@ class Records:
     def is_captured(self) -> bool:
         """Whether a record has a key like those of change capture."""
         return bool(pc.any(has_captured_key(self.raw)).as_py())
-
-    @cached_property
-    def has_numbers(self) -> bool:
-        """Whether a field has a number without quotes, which the records of a CSV file have not."""
-        pattern = r'[{,]\s*"[^"_][^"]*"\s*:\s*-?\d'  # an export adds _partition and _offset
-        found = pc.match_substring_regex(self.raw[RAW_VALUE], pattern)
-        return bool(pc.any(found).as_py())
 
     def has_long_number(self, path: Path) -> bool:
         """Return whether the JSON of a field may have more digits than a float holds."""
@@ -102,6 +95,8 @@ class NaturalTypes:
         self.watched: dict[Path, Evidence] = {}
         self.converted: set[Path] = set()
         """The fields that a query needs converted, apart from those that the user has asked for."""
+        self._declared: set[Path] = set()
+        """The fields for which a record declares another type than text."""
         self._long: set[Path] = set()
         """Decimals that floats would round. They are decoded as JSON text, and converted."""
 
@@ -114,6 +109,7 @@ class NaturalTypes:
     def forget(self) -> None:
         """Drop the evidence, because the values are decoded in another way from now on."""
         self.watched = {path: Evidence(each.told) for path, each in self.watched.items()}
+        self._declared.clear()
         self._long.clear()
 
     def names_of(self, path: Path) -> tuple[str, str]:
@@ -137,16 +133,14 @@ class NaturalTypes:
 
         return with_leaf_types(stored, change) if self.watched else stored
 
-    def relevant(self, stored: pa.StructType, raw: pa.Table) -> pa.StructType:
-        """Return the fields that :meth:`observe` needs."""
-        has_headers = raw[HEADERS].null_count < len(raw)
-        if not (has_headers or self.watched or self.is_typed or self._told):
-            return pa.struct([])
-        names = {
-            path[0]
-            for path, kind in leaves_of(stored)
-            if self._is_watched(path) or (has_headers and kind == pa.float64())
-        }
+    def relevant(self, stored: pa.StructType, records: Records) -> pa.StructType:
+        """Note which fields the records declare, and return those that :meth:`observe` needs."""
+        names = set()
+        for path, _ in leaves_of(stored):
+            if any(name not in (TEXT, TEXT_OR_TIME) for name, _ in records.declarations(path)):
+                self._declared.add(path)
+            if self._is_watched(path):
+                names.add(path[0])
         return pa.struct(field for field in stored if field.name in names)
 
     def observe(self, values: pa.StructArray, records: Records) -> None:
@@ -180,17 +174,17 @@ class NaturalTypes:
 
         return with_leaves(values, change)
 
-    def notes(self, path: Path) -> list[str]:
-        """Return what the user must know about a watched field, if it is converted."""
+    def doubts(self, path: Path) -> list[str]:
+        """Return what may make the values of a watched field wrong, if it is converted."""
         name, evidence = ".".join(path), self.watched[path]
         if not self._is_converted(path) or (evidence.type is None and evidence.sorts_as_text):
             return []
-        pairs = [evidence.two_spellings] if evidence.is_undeclared else []
-        merges = [note_on_spellings(name, each, are_equal=True) for each in pairs if each]
-        return notes_on_conversion(name, evidence) + merges
+        pairs = [evidence.two_spellings] if evidence.is_undeclared_number else []
+        merges = [doubt_about_spellings(name, evidence, each) for each in pairs if each]
+        return doubts_on_conversion(name, evidence) + merges
 
     def _is_converted(self, path: Path) -> bool:
-        is_needed = path in self.converted or path in self._long
+        is_needed = path in self.converted or path in self._declared or path in self._long
         return self.is_typed or is_needed or self._told_type(path) is not None
 
     def _is_watched(self, path: Path) -> bool:
@@ -223,52 +217,56 @@ class NaturalTypes:
                     evidence.declared[name] = records.place(found[0])
         if leaf.type == pa.string():
             evidence.is_captured |= records.is_captured
-            if not self.is_typed and evidence.are_integers and not evidence.is_beside_numbers:
-                evidence.is_beside_numbers = records.has_numbers
         if leaf.type in TEXTS or evidence.declared or evidence.told:
             if self._is_converted(path) and evidence.is_undeclared and not evidence.are_integers:
                 evidence.watch_spellings()
             evidence.add(_texts(leaf), lambda index: records.place(rows[index]))
 
 
-def notes_on_conversion(name: str, evidence: Evidence) -> list[str]:
-    """Return the notes for a column that is used with its natural type."""
-    remedy = f'specify its type to confirm that, or types={{"{name}": "text"}} if it is text'
-    notes = [f"in column {name}, {each}; {remedy}" for each in evidence.assumptions]
-    notes = [] if evidence.told else notes
-    return [doubt, *notes] if (doubt := doubt_about(name, evidence)) else notes
+def doubts_on_conversion(name: str, evidence: Evidence) -> list[str]:
+    """Return the doubts about a column that is used with its natural type."""
+    doubts = [
+        f"in column {name}, {each}; {_remedy(name, evidence, effect)}"
+        for each, effect in evidence.assumptions.items()
+    ]
+    return [doubt, *doubts] if (doubt := doubt_about(name, evidence)) else doubts
 
 
-def note_on_spellings(name: str, pair: str, *, are_equal: bool) -> str:
-    """Return the note for two texts that look like one number."""
-    if are_equal:
-        return (
-            f"where column {name} has its natural type, {pair} are equal; "
-            f'specify types={{"{name}": "text"}} to keep them apart, or its type to confirm that'
-        )
+def doubt_about_spellings(name: str, evidence: Evidence, pair: str) -> str:
+    """Return the doubt about two texts that look like one number."""
     return (
-        f"column {name} is matched and grouped as text, so {pair} differ; "
-        f'specify typed=True to unite them, or types={{"{name}": "text"}} if it is meant as text'
+        f"in column {name}, {pair} are equal as values, but differ as text; "
+        f"{_remedy(name, evidence, 'if they are equal')}"
+    )
+
+
+def _remedy(name: str, evidence: Evidence, effect: str) -> str:
+    kind = evidence.type.name if evidence.type else "double"
+    return (
+        f'specify types={{"{name}": "{kind}"}} {effect}, or types={{"{name}": "text"}} if it is '
+        "meant as text"
     )
 
 
 def doubt_about(name: str, evidence: Evidence) -> str | None:
-    """Return the note for a column that does not have the type that it seems to have."""
+    """Return the doubt about a column that does not have the type that it seems to have."""
     if evidence.is_rounded:
         return (
-            f"column {name} is rounded to double, because a decimal cannot hold all of its values, "
-            f'such as {evidence.example()}; specify types={{"{name}": "text"}} for their digits'
+            f"a decimal cannot hold all values of column {name}, such as {evidence.example()}; "
+            f"{_remedy(name, evidence, 'to round them')}"
         )
     if (obstacle := evidence.obstacle) is None:
         return None
     steps = (each.replace('"', '""') for each in name.split("."))
     quoted = ".".join(each if each.isidentifier() else f'"{each}"' for each in steps)
+    # A cast would turn a formatted value into null.
+    shape = FORMATTED if evidence.odd_shape == FORMATTED else evidence.usual_shape
     conversion = {
         "local date": f"try_strptime({quoted}, '%d/%m/%Y') or another format",
-        "formatted": "replace and a cast, or with strptime",
+        FORMATTED: "replace and a cast, or with strptime",
         "date": f"try_cast({quoted} as timestamptz)",
         "time": f"try_cast({quoted} as interval)",
-    }.get(evidence.usual_shape, f"try_cast({quoted} as double)")
+    }.get(shape, f"try_cast({quoted} as double)")
     return (
         f"column {name} is text, because {obstacle}; convert it in SQL with {conversion}, or "
         f'specify types={{"{name}": "text"}} if it is meant as text'

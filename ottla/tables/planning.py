@@ -18,6 +18,7 @@ from ottla.model.wording import named
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.datasets import Dataset
 from ottla.tables.decoding import column_name
+from ottla.tables.errors import raise_doubts
 from ottla.tables.lineage import Field
 from ottla.tables.natural_types import TEXTS
 from ottla.tables.rewriting import Rewriter
@@ -71,7 +72,7 @@ class Planner:
             self.datasets = self._datasets(self.failures)
 
     def check(self) -> None:
-        """Raise :exc:`RestartError` unless the rows so far are right for all that was read."""
+        """Raise unless the rows so far are right: :exc:`RestartError`, or that of a doubt."""
         with self._locked():
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 unread = set(map(column_name, self._named(topic))) - dataset.scanned
@@ -80,8 +81,16 @@ class Planner:
                     topic.decoder.needs_all_fields and dataset.scanned.isdisjoint(fields)
                 ):
                     topic.learn_all()
-            if self._knowledge != self._known() and self._current() != self._planned:
-                raise restart_for("a later record has changed the type of a column")
+            self._check_plan()
+            if not self._statement.describes and self._doubts():
+                for topic in self.topics:  # a later record may settle them
+                    topic.learn_all()
+                self._check_plan()
+                raise_doubts(self._doubts())
+
+    def _check_plan(self) -> None:
+        if self._knowledge != self._known() and self._current() != self._planned:
+            raise restart_for("a later record has changed the type of a column")
 
     def learn_all(self) -> bool:
         """Return whether all records give another plan than the one that has failed."""
@@ -98,11 +107,16 @@ class Planner:
             )
 
     def notes(self) -> list[str]:
+        """Return what the user must know about a result that is right."""
+        explanations = self._doubts() if self._statement.describes else []
+        return explanations + [each for topic in self.topics for each in topic.notes()]
+
+    def _doubts(self) -> list[str]:
         """Return what may make the result wrong."""
         with self._locked():
             if self._knowledge != self._known():
                 self._current()
-            found = sorted(self._rewriter.rules.notes())
+            found = sorted(self._rewriter.rules.all_doubts())
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 is_described = self._statement.needs_all_records
                 used = {*dataset.scanned, *map(column_name, self._named(topic))}
@@ -112,7 +126,7 @@ class Planner:
     def hints(self, error: str) -> list[str]:
         """Return what may have caused an error of DuckDB."""
         with self._locked():
-            notes, hints, texts = self.notes(), self._rewriter.rules.hints, set()
+            doubts, hints, texts = self._doubts(), self._rewriter.rules.hints, set()
             for field in self._rewriter.expressions.named:
                 evidence = field.topic.natural.watched.get(field.path)
                 if evidence and (kind := evidence.type) and _may_concern(error, kind.name):
@@ -124,7 +138,7 @@ class Planner:
                     f"the type of {named(sorted(texts))} follows from the values and their use; "
                     f"cast to choose it, as in {min(texts)}::text or {min(texts)}::double"
                 )
-            return notes + sorted(hints)
+            return doubts + sorted(hints)
 
     def _alternative_plans(self) -> Iterator[None]:
         """Some SQL takes no map for a struct, or no conversion in the place of a column."""

@@ -16,19 +16,34 @@ class Mark(NamedTuple):
     epoch: int | None = None
 
 
-class Position(msgspec.Struct):
+class Kept(NamedTuple):
+    """The tombstones that a reader still needs were not compacted before ``since_ms``."""
+
+    since_ms: int
+    retention_ms: int
+    """The topic's lowest known ``delete.retention.ms`` since then."""
+
+    @property
+    def until_ms(self) -> int:
+        """The time from which compaction may remove them."""
+        return self.since_ms + self.retention_ms
+
+
+class Position(msgspec.Struct, omit_defaults=True):
     """The marks of a topic's partitions, in their order; ``None`` for one that was never read."""
 
     topic: str
     topic_id: str
     marks: list[Mark | None]
+    kept: Kept | None = None
+    """Only if the topic is known to be compacted."""
 
     def __str__(self) -> str:
         return msgspec.json.encode(self).decode()
 
 
-def marks_of(text: str, topic: str, topic_id: bytes, partitions: int) -> list[Mark | None]:
-    """Return a mark per partition. One that was added since then must be read from offset 0."""
+def position_in(text: str, topic: str, topic_id: bytes, partitions: int) -> Position:
+    """Return a position with a mark per partition. One that is new must be read from offset 0."""
     try:
         position = msgspec.json.decode(text, type=Position)
     except (ValueError, TypeError):
@@ -43,4 +58,5 @@ def marks_of(text: str, topic: str, topic_id: bytes, partitions: int) -> list[Ma
             f"the position belongs to another topic named {topic!r}, which was deleted or is in "
             "another cluster; read this one without a position"
         )
-    return position.marks + [Mark(0)] * (partitions - len(position.marks))
+    position.marks += [Mark(0)] * (partitions - len(position.marks))
+    return position

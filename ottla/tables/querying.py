@@ -48,7 +48,6 @@ def sql(
     on_error: OnError = "fail",
     infer_all: bool = False,
     typed: bool = False,
-    strict: bool = False,
     types: Mapping[str, str] | None = None,
     max_bytes: int = TABLE_BYTES_MAX,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
@@ -65,7 +64,6 @@ def sql(
         on_error=on_error,
         infer_all=infer_all,
         typed=typed,
-        strict=strict,
         types=types,
     )
     with Cluster(read_settings(SchemaSettings, bootstrap_servers, options)) as cluster:
@@ -117,7 +115,7 @@ def run_query(
         explain = partial(_explained, existing=existing, topics=topics)
         execution = _Execution(database, thread, planner, explain)
         result = restarting(partial(execution.attempt, consume, selection))
-        for each in selection.tolerated(planner.notes()) + [n for t in topics for n in t.notes()]:
+        for each in planner.notes():
             note(each)
         return result, sum(topic.skipped for topic in topics)
 
@@ -152,14 +150,12 @@ class _Execution:
         schema = pa.schema(map(pa.Field.with_name, map(with_json, reader.schema, kinds), names))
         schema = schema.with_metadata(selection.metadata if planner.topics else {})
         try:
-            return consume(schema, self._batches(reader, schema, selection))
+            return consume(schema, self._batches(reader, schema))
         except RestartError:
             self._thread.submit(reader.close).result()
             raise
 
-    def _batches(
-        self, reader: Any, schema: pa.Schema, selection: Selection
-    ) -> Iterator[pa.RecordBatch]:
+    def _batches(self, reader: Any, schema: pa.Schema) -> Iterator[pa.RecordBatch]:
         while (batch := self._call(next, reader, None)) is not None:
             self._planner.check()
             pairs = zip(batch.columns, schema.types, strict=True)
@@ -169,8 +165,6 @@ class _Execution:
         self._planner.check()
         for topic in self._planner.topics:
             topic.finish()
-        if selection.strict:  # before the result is printed
-            selection.tolerated(self._planner.notes())
 
     def _call(self, function: Callable[..., Any], *arguments: object) -> Any:
         try:

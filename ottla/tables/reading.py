@@ -21,7 +21,7 @@ from ottla.tables.cluster import Cluster
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.decoding import OnError
 from ottla.tables.errors import TableError
-from ottla.tables.topic import Selection, Topic, check_types, restarting
+from ottla.tables.topic import RestartError, Selection, Topic, check_types, restarting
 
 Time: TypeAlias = str | int | datetime | timedelta
 
@@ -47,7 +47,6 @@ class ScanOptions(SchemaOptions, total=False):
     on_error: OnError
     infer_all: bool
     typed: bool
-    strict: bool
     types: Mapping[str, str] | None
     bootstrap_servers: str | Iterable[str]
 
@@ -107,6 +106,10 @@ class Scan:
             if self._batches is None:
                 self._batches = _batches(self._topic, self.schema, self._limit, may_restart=False)
             return next(self._batches)
+        except RestartError as restart:
+            self._failure = restart.failure
+            self.close()
+            raise restart.failure from None
         except BaseException as error:
             self._failure = error
             self.close()
@@ -138,7 +141,6 @@ def scan(
     on_error: OnError = "fail",
     infer_all: bool = False,
     typed: bool = False,
-    strict: bool = False,
     types: Mapping[str, str] | None = None,
     bootstrap_servers: str | Iterable[str] = BOOTSTRAP_DEFAULT,
     **options: Unpack[SchemaOptions],
@@ -163,16 +165,15 @@ def scan(
         on_error: what a malformed record does: ``"fail"``, ``"keep"`` it with the reason in
             ``_error``, or ``"skip"`` and count it.
         infer_all: infer the columns from all records instead of a sample, by reading them first.
-        typed: give numbers and times that JSON holds as text their natural types.
-        strict: fail instead of logging a note about the values of a column.
+        typed: also convert text that only looks like numbers or times, without a declared type.
         types: the SQL types of some fields, such as ``{"total": "decimal(12,2)", "zip": "text"}``.
         bootstrap_servers: ``host:port`` of one broker or several, by their gRPC ports.
         **options: the settings of :class:`~ottla.client.settings.SchemaSettings`.
 
     Raises:
         DeserializationError: a record is malformed, or does not fit the columns.
-        OffsetOutOfRangeError: records were deleted or truncated before they were read.
-        TableError: an argument or the position is invalid, or ``strict`` has met a doubt.
+        OffsetOutOfRangeError: records or tombstones were deleted before they were read.
+        TableError: an argument or the position is invalid, or a column's type is in doubt.
         OttlaError: a partition or the schema registry stays unavailable, or access is denied.
     """
     selection = Selection(
@@ -186,7 +187,6 @@ def scan(
         on_error=on_error,
         infer_all=infer_all,
         typed=typed,
-        strict=strict,
         types=types,
     )
     settings = read_settings(SchemaSettings, bootstrap_servers, options)
@@ -209,7 +209,9 @@ def _opened(
     with ExitStack() as undo:
         cluster = undo.enter_context(Cluster(settings))
         source = Topic(cluster, topic, selection, columns=columns or ())
-        if selection.infer_all or not source.decoder.columns.keys() >= set(columns or ()):
+        known = source.decoder.columns.keys()
+        is_open = not known >= set(columns or ()) or source.doubts(columns or known)
+        if selection.infer_all or is_open:
             source.learn_all()
         check_types([source], selection.types or ())
         result = Scan(cluster, source, columns, limit)
@@ -283,12 +285,12 @@ def _batches(
     yield from topic.batches(schema, topic.ranges, may_restart=may_restart, limit=limit)
     topic.finish()
     log_skipped(topic.skipped)
-    for note in topic.notes() + topic.selection.tolerated(topic.doubts(schema.names)):
+    for note in topic.notes():
         log_note(note)
 
 
 def log_note(note: str) -> None:
-    """Warn that a result may not be what it seems."""
+    """Log what a reader must know about a result that is right."""
     logging.getLogger(__package__).warning("%s", note)
 
 

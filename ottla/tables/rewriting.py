@@ -44,7 +44,6 @@ class Rewriter:
         except (RecursionError, SerializationException):
             self.expressions.needs_all_fields = True
             self.rules.convert_whole([c.origin for some in self._topics.values() for c in some])
-            self.rules.doubts.add("the query is nested too deeply to keep the text of numbers")
         self.rules.convert_whole(self._passed if self.expressions.has_unknown_name else [])
         return query
 

@@ -41,24 +41,27 @@ _SHOWN_BY_JSON: Final = {
 
 def types_of(batch: Any) -> bytes | None:
     """Return the value of the header for these rows, or ``None`` if they need none."""
-    if tabular.UNTYPED in (batch.schema.metadata or {}):
-        return None
-    fields = _fields(batch.schema.names, batch.columns)
-    return types_header(fields)[1] if fields else None
+    is_partial = tabular.UNTYPED in (batch.schema.metadata or {})  # its text may be numbers
+    fields = _fields(batch.schema.names, batch.columns, declares_text=not is_partial)
+    return types_header(fields, is_partial=is_partial)[1] if fields else None
 
 
-def _fields(names: Iterable[str], columns: Iterable[Any]) -> dict[str, Declared]:
-    pairs = zip(names, map(_declared, columns), strict=True)
+def _fields(
+    names: Iterable[str], columns: Iterable[Any], *, declares_text: bool
+) -> dict[str, Declared]:
+    pairs = zip(
+        names, (_declared(each, declares_text=declares_text) for each in columns), strict=True
+    )
     return {name: declared for name, declared in pairs if declared}
 
 
-def _declared(array: Any) -> Declared | None:
+def _declared(array: Any, *, declares_text: bool) -> Declared | None:
     array = plain(array)
     kind = array.type
     if pa.types.is_struct(kind):
-        return _fields(kind.names, array.flatten())
+        return _fields(kind.names, array.flatten(), declares_text=declares_text)
     if is_list(kind):
-        item = _declared(items_of(array))
+        item = _declared(items_of(array), declares_text=declares_text)
         return [item] if item and not isinstance(item, list) else item
     if pa.types.is_decimal(kind):
         is_usual = 0 <= kind.scale <= kind.precision
@@ -69,4 +72,5 @@ def _declared(array: Any) -> Declared | None:
     if name is None:
         return next((name for is_a, name in _HIDDEN_BY_JSON.items() if is_a(kind)), None)
     is_mistakable = name == "text" and pc.match_substring_regex(array, _MISTAKABLE).true_count
-    return name if is_mistakable or array.null_count == len(array) else None
+    is_needed = is_mistakable or array.null_count == len(array)
+    return name if is_needed and (declares_text or name != "text") else None

@@ -31,6 +31,8 @@ class Statement(Struct, kw_only=True):
     """The names of columns and their fields, as they are written."""
     has_tree: bool = True
     """DuckDB gives no syntax tree for a ``pivot`` whose columns depend on the data."""
+    describes: bool = False
+    """Whether the result has the types of columns, so that a doubt about one only explains it."""
     needs_all_records: bool = True
     """Whether the result depends on the types of columns that DuckDB may not read."""
 
@@ -69,6 +71,8 @@ def statement_of(syntax: Syntax, query: str, topics: Sequence[str]) -> Statement
     return Statement(
         prefix=prefix,
         text=text,
+        describes=(tree["statements"][0]["node"].get("from_table") or {}).get("show_type")
+        == "DESCRIBE",
         topics=_topics(tables, topics),
         columns={name for some in names for name in some},
         needs_all_records=any(node.get("show_type") == "DESCRIBE" for node in every),

@@ -9,6 +9,7 @@ caught up with the partition.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
@@ -41,12 +42,13 @@ from ottla.record.tabular import (
 from ottla.tables.batches import EPOCH, TIME, raw_tables
 from ottla.tables.cluster import Cluster, Fetched, Log
 from ottla.tables.decoding import Decoder, OnError, column_name
-from ottla.tables.errors import ColumnMismatchError, TableError
+from ottla.tables.deletions import Deletions
+from ottla.tables.errors import ColumnMismatchError, TableError, raise_doubts
 from ottla.tables.evidence import Evidence
 from ottla.tables.latest import has_null_text, is_deletion, latest_of
 from ottla.tables.leaves import Path, leaves_of
 from ottla.tables.natural_types import NaturalTypes
-from ottla.tables.position import Mark, Position, marks_of
+from ottla.tables.position import Mark, Position, position_in
 from ottla.tables.text_types import type_name
 
 T = TypeVar("T")
@@ -79,21 +81,12 @@ class Selection(Struct, kw_only=True):
     on_error: OnError = "fail"
     infer_all: bool = False
     typed: bool = False
-    strict: bool = False
     types: Mapping[str, str] | None = None
 
     @property
     def metadata(self) -> dict[bytes, bytes]:
         """For a result's schema: whether its text may be numbers, and must not be declared text."""
         return {} if self.typed or self.schema is not None else {UNTYPED: b"true"}
-
-    def tolerated(self, doubts: list[str]) -> list[str]:
-        """Return the doubts about a result as notes; raises :exc:`TableError` if ``strict``."""
-        if self.strict and doubts:
-            raise TableError(
-                "\n".join(["the result is in doubt, which strict=True forbids:", *doubts])
-            )
-        return doubts
 
     def type_names(self) -> dict[str, str]:
         """Return the specified types by column; raises :exc:`TableError`."""
@@ -152,10 +145,9 @@ class Topic:
         """Held while the columns may change: a query can scan in several threads."""
         self._current: pa.Table | None = None
         """The part of the sample that no later record replaces."""
-        self._null_value: str | None = None
-        """The place of a latest record that may be meant as a deletion."""
         self._fully_watched: set[Path] | None = None
         self._cluster, self._advance, self._restarts = cluster, advance, 0
+        began_ms = time.time_ns() // 1_000_000
         leaders = cluster.run(cluster.topic, name)
         self._id, count = leaders.topic_id, len(leaders.partitions)
         numbers = self._numbers(count)
@@ -166,13 +158,13 @@ class Topic:
         self._logs = {
             n: Log(cluster, TopicPartition(name, n), self._id, starts[n], ends[n]) for n in numbers
         }
-        self._is_compacted = selection.latest is None and cluster.run(cluster.is_compacted, name)
-        self._is_latest = bool(selection.latest or self._is_compacted)
+        retention_ms = cluster.run(cluster.tombstone_retention_ms, name, selection.latest)
+        self._is_latest = retention_ms is not None if selection.latest is None else selection.latest
         self._expects_deletions = self._is_latest or selection.latest is False
         after = selection.after
-        self._marks: list[Mark | None] = (
-            [None] * count if after is None else marks_of(after, name, self._id, count)
-        )
+        before = None if after is None else position_in(after, name, self._id, count)
+        self._marks: list[Mark | None] = [None] * count if before is None else list(before.marks)
+        self._deletions = Deletions(before, retention_ms, now_ms=began_ms)
         self.ranges = self.since({n: self._range(n) for n in numbers}, selection.since_ms)
         for number, offsets in self.ranges.items():
             if (mark := self._marks[number]) is None or mark.offset != offsets.start:
@@ -206,7 +198,11 @@ class Topic:
                 "a read with until has no position, because timestamps need not be in order, so "
                 "the next read would miss or repeat records; omit until"
             )
-        return str(Position(self.name, self._id.hex(), self._marks))
+        is_complete = len(self._logs) == len(self._marks) and all(
+            mark and mark.offset >= self._logs[n].end for n, mark in enumerate(self._marks)
+        )
+        kept = self._deletions.kept(is_complete=is_complete)
+        return str(Position(self.name, self._id.hex(), self._marks, kept))
 
     def schema(self, requested: Collection[str] = ()) -> pa.Schema:
         """Return the usual columns, and those that are ``requested``."""
@@ -239,8 +235,12 @@ class Topic:
         *,
         may_restart: bool,
         limit: int | None = None,
+        checks_doubts: bool = True,
     ) -> Generator[pa.RecordBatch]:
-        """Yield columns of :meth:`schema`; with ``may_restart``, raise :exc:`RestartError`."""
+        """Yield columns of :meth:`schema`, or raise :exc:`RestartError` if they have changed.
+
+        Only with ``may_restart`` is a record that does not fit a reason to change them.
+        """
         first_marks, skipped = list(self._marks), 0
         tables = self._tables(ranges, moves_marks=ranges is self.ranges)
         for number, whole in tables if limit != 0 else ():
@@ -250,6 +250,7 @@ class Topic:
                 try:
                     with self.learning:
                         batch = self._decode(number, raw, schema, tables if may_restart else None)
+                        self._check_doubts(schema.names if checks_doubts else ())
                 except RestartError:
                     self._marks, self.skipped = first_marks, 0
                     raise
@@ -286,8 +287,7 @@ class Topic:
 
     def notes(self) -> list[str]:
         """Return what a reader must know that puts no value in doubt."""
-        told = (pair for pair in self.natural.watched.items() if pair[1].told)
-        notes = [f"in column {'.'.join(p)}, {each}" for p, e in told for each in e.assumptions]
+        notes = []
         hidden = {
             str(log.partition): self._written[number] - log.end
             for number, log in self._logs.items()
@@ -307,15 +307,17 @@ class Topic:
 
     def doubts(self, columns: Collection[str]) -> list[str]:
         """Return what may make the values of these columns wrong."""
-        notes = []
-        if self._null_value and self.decoder.fields.names != [VALUE]:
-            notes.append(
-                f"some records, such as that of {self._null_value}, have the value null and count "
-                "as rows; to delete a key, send a tombstone, which has no value"
-            )
-        for path in self.natural.watched:
-            notes += self.natural.notes(path) if column_name(path[0]) in columns else ()
-        return notes
+        paths = (path for path in self.natural.watched if column_name(path[0]) in columns)
+        return [doubt for path in paths for doubt in self.natural.doubts(path)]
+
+    def _check_doubts(self, columns: Collection[str]) -> None:
+        """A later record may settle a doubt, such as whether the day or the month is first."""
+        if doubts := self.doubts(columns):
+            before = self.decoder.columns
+            self.learn_all()
+            raise_doubts(self.doubts(columns))
+            if self.decoder.columns != before:
+                raise restart_for(doubts[0].partition("; ")[0])
 
     # --- Planning ---
 
@@ -421,6 +423,7 @@ class Topic:
     ) -> pa.RecordBatch:
         """With the ``rest`` of the read, learn from a mismatch and raise :exc:`RestartError`."""
         decoder, partition = self.decoder, self._logs[number].partition
+        raw = self._without_null_values(raw, partition)
         is_unmarked = not (self._expects_deletions or decoder.has_tombstones)
         if rest and is_unmarked and decoder.needs_all_fields and raw[RAW_VALUE].null_count:
             decoder.has_tombstones = True
@@ -448,6 +451,22 @@ class Topic:
             if self._restarts > QUICK_RESTARTS:
                 self._learn_from(rest)
             raise RestartError(error) from error
+
+    def _without_null_values(self, raw: pa.Table, partition: TopicPartition) -> pa.Table:
+        """A key whose latest value is JSON's null may be meant as deleted."""
+        on_error = self.selection.on_error
+        if not self._is_latest or on_error == "keep" or self.decoder.fields.names == [VALUE]:
+            return raw
+        is_null = pc.and_not(has_null_text(raw), raw[DELETED]).fill_null(fill_value=False)
+        if not len(offsets := raw[OFFSET].filter(is_null)):
+            return raw
+        if on_error == "skip":
+            return raw.filter(pc.invert(is_null))
+        raise TableError(
+            f"the record of {partition} at offset {offsets[0]} has the value null, which may mean "
+            'a deletion; specify on_error="skip" to omit such records, or on_error="keep" to '
+            "count them as rows"
+        )
 
     # --- Reading ---
 
@@ -486,6 +505,7 @@ class Topic:
     def _records(self, log: Log, fetched: Fetched, offsets: range) -> Iterator[pa.Table]:
         self._advance(0, len(fetched.content))
         try:
+            self._deletions.check(log.partition, offsets.start, fetched.content)
             for table in raw_tables(fetched.content):
                 first, stop = table[OFFSET].to_numpy().searchsorted([offsets.start, offsets.stop])
                 if first < stop:
@@ -526,8 +546,6 @@ class Topic:
 
         def selected(table: pa.Table) -> pa.Table:
             table = table[: table[OFFSET].to_numpy().searchsorted(end)]
-            if len(nulls := table[OFFSET].filter(pc.and_not(has_null_text(table), table[DELETED]))):
-                self._null_value = f"{log.partition} at offset {nulls[0]}"
             tells_of_deletions = self.selection.after is not None
             return table if tells_of_deletions else table.filter(pc.invert(table[DELETED]))
 

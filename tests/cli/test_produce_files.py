@@ -104,6 +104,12 @@ def typed(cells, delimiter=";", **spelling):
     return [json.loads(each.value)["x"] for each in records], " ".join(found.notes())
 
 
+def doubt(cells, **spelling):
+    with pytest.raises(CommandError, match="Nothing was sent") as raised:
+        typed(cells, **spelling)
+    return str(raised.value)
+
+
 @pytest.mark.parametrize(
     ("cells", "spelling", "values"),
     [
@@ -120,8 +126,8 @@ def test_column_gets_the_type_of_its_cells(cells, spelling, values):
     assert typed(cells, **spelling)[0] == values
 
 
-@pytest.mark.parametrize("odd", ["007", "+49301234567", "1" * 20, "10.0.0.1", "inf"])
-def test_one_late_cell_keeps_a_column_text(odd):
+@pytest.mark.parametrize("odd", ["007", "+49301234567", "1" * 20])
+def test_one_late_identifier_keeps_a_column_text(odd):
     cells = ["1"] * 200 + [odd]
 
     assert typed(cells)[0] == cells
@@ -139,25 +145,29 @@ def test_one_late_cell_keeps_a_column_text(odd):
         "10:30 PM",
     ],
 )
-def test_formatted_column_stays_text_with_a_warning(cell):
-    assert f"stays text, because '{cell}'" in typed([cell])[1]
+def test_formatted_column_fails_unless_it_is_specified_as_text(cell):
+    assert f"would stay text, because '{cell}'" in doubt([cell])
+    assert typed([cell], texts=("x",))[0] == [cell]
 
 
 def test_cell_that_keeps_numbers_text_is_named():
-    assert "'x' stays text, because 'few' in line 4 of a.csv" in typed(["1", "2", "few"])[1]
+    assert "'x' would stay text, because 'few' in line 4 of a.csv" in doubt(["1", "2", "few"])
 
 
-@pytest.mark.parametrize("word", ["NA", "#N/A", "NULL", r"\N", "NaN", "-"])
-def test_word_for_a_missing_number_is_null_with_a_warning(word):
-    values, notes = typed(["99", word, "375"])
+@pytest.mark.parametrize("word", ["NA", "#N/A", "NULL", r"\N", "NaN"])
+def test_word_for_a_missing_number_is_null(word):
+    assert typed(["99", word, "375"])[0] == [99, None, 375]
 
-    assert values == [99, None, 375]
-    assert f"{word!r} in line 3 of a.csv counts as missing" in notes
+
+@pytest.mark.parametrize("word", ["-", "nil"])
+def test_word_that_may_mean_zero_fails_unless_it_is_specified_as_null(word):
+    assert f"{word!r} in line 3 of a.csv may be missing or zero" in doubt(["99", word])
+    assert typed(["99", word], nulls=(word,))[0] == [99, None]
 
 
 @pytest.mark.parametrize("cells", [["EU", "NA"], ["NA"], ["2026-01-31", "NA"]])
 def test_word_for_a_missing_value_stays_in_a_column_that_is_sent_as_text(cells):
-    assert typed(cells, is_strict=True)[0] == cells
+    assert typed(cells)[0] == cells
 
 
 @pytest.mark.parametrize(
@@ -169,25 +179,24 @@ def test_word_for_a_missing_value_stays_in_a_column_that_is_sent_as_text(cells):
         (["05.3", "5.3"], {}),
         ([str(2**63 + 1), str(2**63 + 2)], {}),
         (["0.1", "0.10000000000000000001"], {}),
-        (["TRUE", "true"], {}),
         (["1.200", "1200"], {"decimal_separator": ","}),
-        (["2026-01-31T12:00Z", "2026-01-31T13:00+01:00"], {"times": TimeFormat(zone=UTC)}),
-        (["2026-01-31 12:00", "2026-01-31T12:00Z"], {"times": TimeFormat(zone=UTC)}),
-        (["1.2.2026", "01.02.2026"], {"times": TimeFormat(formats=("%d.%m.%Y",))}),
     ],
 )
 def test_different_cells_that_become_equal_are_both_named(cells, spelling):
-    assert "'{}' and '{}' in line 3".format(*cells) in typed(cells, **spelling)[1]
+    assert "'{}' and '{}' in line 3".format(*cells) in doubt(cells, **spelling)
+
+
+def test_spellings_of_a_value_are_equal_in_a_column_that_cannot_be_meant_as_text():
+    assert typed(["17.1", "17.10"], numbers=("x",))[0] == [17.1, 17.1]
+    assert typed(["TRUE", "true"])[0] == [True, True]
+
+
+def test_column_that_is_specified_as_numbers_does_not_stay_text():
+    assert "'007' in line 3 of a.csv, which is not a plain" in doubt(["1", "007"], numbers=("x",))
 
 
 def test_integers_that_only_a_float_would_unite_are_no_doubt():
-    assert typed([2**53, 2**53 + 1, 2**53], is_strict=True)[0] == [2**53, 2**53 + 1, 2**53]
-
-
-@pytest.mark.parametrize("cells", [["1", "NA"], ["1.1", "1.10"], ["1", "2", "few"], ["$5"]])
-def test_strict_import_fails_for_each_warning(cells):
-    with pytest.raises(CommandError, match=r"(?s)column 'x'.*; .*because of --strict"):
-        typed(cells, is_strict=True)
+    assert typed([2**53, 2**53 + 1, 2**53])[0] == [2**53, 2**53 + 1, 2**53]
 
 
 @pytest.mark.parametrize("cell", ["1,5", "1.234", "1,234.50", "12 000,00"])

@@ -181,7 +181,7 @@ async def test_record_that_cannot_be_decoded_keeps_its_bytes_and_stops_no_other(
         {"value": {"plain": True}},
         {"value_base64": encoded(b"\2\0"), "headers": [header]},
     ]
-    await api.ok("POST", f"{path}/batch", {"records": records})
+    await api.ok("POST", f"{path}/batch?schema=false", {"records": records})
 
     unknown, truncated, plain, by_header = await records_of(api, path)
 

@@ -7,7 +7,6 @@ checkout.
 
 import argparse
 import gc
-import logging
 import os
 import sys
 from collections import Counter, defaultdict
@@ -44,7 +43,6 @@ def main():
         parser.error("no table is selected")
     os.environ["LC_ALL"] = "C.UTF-8"  # decides the encoding of the database
     print(f"seed {given.seed}, {len(numbers)} tables, {Path(ottla.__file__).parent}", flush=True)
-    logging.getLogger("ottla.tables").disabled = True  # A note does not excuse a wrong answer.
     counts = defaultdict(Counter)
     try:
         for journey in travel(given.seed, numbers, has_database=not given.no_postgres):

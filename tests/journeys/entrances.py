@@ -29,6 +29,8 @@ class Entrance:
     """The PostgreSQL sink needs them to delete rows."""
     has_null_text: bool = True
     """Otherwise a missing text would arrive as an empty one, so the originals have none."""
+    declares_text: bool = True
+    """Otherwise digits would count as numbers, so the originals have no phone numbers."""
 
 
 def json_key(number):
@@ -40,7 +42,7 @@ def _sparse(row):
 
 
 def _produce(site, original, *words):
-    site.ottla("produce", original.name, *words, *["--key-field", "id"] * original.is_keyed)
+    site.produce(original.name, *words, *["--key-field", "id"] * original.is_keyed)
     if original.is_keyed:
         path = site.folder / "gone.txt"
         path.write_text("".join(f"{each}\n" for each in original.gone))
@@ -109,6 +111,14 @@ def _classes(site, original, draw, **options):
             producer.send(original.name, None, key=json_key(number))
 
 
+def _dictionaries(site, original, _draw):
+    with Producer(**site.options) as producer:
+        for row in original.written:
+            producer.send(original.name, row, key=json_key(row["id"]))
+        for number in original.gone:
+            producer.send(original.name, None, key=json_key(number))
+
+
 def _http(site, original, draw):
     records = [{"key": json_key(row["id"]), "value": _sparse(row)} for row in original.written]
     records += [{"key": json_key(number), "value": None} for number in original.gone]
@@ -120,7 +130,6 @@ def _http(site, original, draw):
 
 CAPTURE = "PostgreSQL capture"
 TYPED_CSV = ["--typed"] if HAS_TYPES else ["--null", ""]
-_DECLARING = {"declare_types": True} if HAS_TYPES else {}
 _File = partial(Entrance, has_json_keys=False)
 ENTRANCES = {
     CAPTURE: Entrance(Fidelity.TYPED, None),
@@ -130,8 +139,8 @@ ENTRANCES = {
     "Parquet": _File(Fidelity.TYPED, _parquet),
     "Parquet folders": _File(Fidelity.TYPED, _parquet_folders),
     "tables.write": Entrance(Fidelity.TYPED, _write),
-    "classes": Entrance(Fidelity.JSON, _classes),
-    "classes with declare_types": Entrance(Fidelity.TYPED, partial(_classes, **_DECLARING)),
+    "classes": Entrance(Fidelity.TYPED, _classes, declares_text=False),
+    "dictionaries": Entrance(Fidelity.TYPED, _dictionaries, declares_text=False),
     "classes with Avro": Entrance(Fidelity.TYPED, partial(_classes, value_schema="avro")),
     "classes with JSON Schema": Entrance(Fidelity.TYPED, partial(_classes, value_schema="json")),
     "HTTP": Entrance(Fidelity.JSON, _http),

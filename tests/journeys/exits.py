@@ -32,7 +32,7 @@ class Exit:
     needs_index: bool = False
 
     def fidelity_with(self, is_typed):
-        """A copy declares its types only if it was read with them."""
+        """A copy declares its text only if it was read with ``typed``."""
         return Fidelity.JSON if self.is_copy and not is_typed else self.fidelity
 
 
@@ -74,15 +74,31 @@ def _by_id(rows):
 
 
 def _command(kind, site, question):
-    return _READERS[kind](site.ottla("sql", question.sql(), "--format", kind, *question.flags))
+    return _READERS[kind](_sql(site, question, question.sql(), "--format", kind))
+
+
+def _sql(site, question, *words):
+    return site.settled(
+        lambda texts: site.ottla(
+            "sql", *words, *question.flags, *(f"--type={each}=text" for each in texts)
+        )
+    )
+
+
+def _call(function, argument, site, question):
+    return site.settled(
+        lambda texts: function(
+            argument, types=dict.fromkeys(texts, "text"), **site.options, **question.options
+        )
+    )
 
 
 def _function(site, question, topic=None):
-    return tables.sql(question.sql(topic), **site.options, **question.options).to_pylist()
+    return _call(tables.sql, question.sql(topic), site, question).to_pylist()
 
 
 def _read(site, question):
-    return tables.read(question.topic, **site.options, **question.options)
+    return _call(tables.read, question.topic, site, question)
 
 
 def _pandas(site, question):
@@ -100,14 +116,16 @@ def _reimport(kind, site, question):
         site.folder / f"export.{kind}",
         f'select * exclude (_key) from "{question.topic}"',
     )
-    site.ottla("sql", everything, "--output", path, *question.flags)
-    site.ottla("produce", copy, path, *TYPED_CSV * (kind == "csv"))
+    _sql(site, question, everything, "--output", path)
+    site.has_declared_text = False
+    site.produce(copy, path, *TYPED_CSV * (kind == "csv"))
     return _function(site, question, copy)
 
 
 def _write_back(site, question):
     copy = f"{question.topic}-written"
     tables.write(copy, _read(site, question), **site.options)
+    site.has_declared_text = False
     return _function(site, question, copy)
 
 

@@ -1,7 +1,8 @@
 """Sends generated tables in by each entrance and out by each exit, and judges the answers.
 
 A journey is one table, its entrance, an exit and a query. It depends only on the seed and the
-table's number. All tables are well-formed, so a refusal is counted separately, but fails too.
+table's number. All tables are well-formed, so a refusal is counted separately, but fails too. Only
+a real doubt about undeclared text is accepted, if its remedy then gives the right answer.
 """
 
 import random
@@ -32,7 +33,13 @@ class Table:
         self.way_in = list(ENTRANCES)[number % len(ENTRANCES)]
         self.entrance, draw = ENTRANCES[self.way_in], self.draw("rows")
         count = rows or (LONG_ROWS if number % 7 == 1 else draw.choice((20, 40, 100)))
-        self.original = originals.generate(draw, f"t{number}", self.entrance.fidelity, count=count)
+        self.original = originals.generate(
+            draw,
+            f"t{number}",
+            self.entrance.fidelity,
+            count=count,
+            without=() if self.entrance.declares_text else ["phone"],
+        )
         self.partitions = 1 if count == LONG_ROWS else draw.choice((1, 3))
         self.topic = postgres.TOPIC_PREFIX * (self.way_in == CAPTURE) + self.original.name
         has_keys = self.entrance.has_json_keys or self.original.is_keyed
@@ -54,6 +61,10 @@ class Table:
         """Every key that was written, in the order of the ids, and one that was not."""
         numbers = sorted({row["id"] for row in self.original.written} | {10**9})
         return [json_key(n) if self.entrance.has_json_keys else str(n) for n in numbers]
+
+    @property
+    def has_declared_text(self):
+        return self.entrance.fidelity == Fidelity.TYPED and self.entrance.declares_text
 
     @property
     def fits_sink(self):
@@ -129,7 +140,7 @@ class Judge:
                 yield Journey(table, way_out, question, *outcome)
 
     def _enter(self, table):
-        is_keyed = table.original.is_keyed
+        is_keyed, self._site.has_declared_text = table.original.is_keyed, False
         self._site.create(
             table.topic,
             partitions=table.partitions,
@@ -141,6 +152,7 @@ class Judge:
     def _leave(self, table, other, way_out, question):
         names = {"this": table.original.name, "other": other.original.name}
         query, way = Template(question.query).substitute(names), EXITS[way_out]
+        self._site.has_declared_text = all(each.has_declared_text for each in (table, other))
         for each in (table, other):
             self._duckdb.register(each.original.name, each.arrow)
         right = self._duckdb.sql(query).to_arrow_table()
@@ -174,6 +186,6 @@ def _attempt(step, *arguments):
     try:
         return step(*arguments)
     except (RefusedError, OttlaError) as error:
-        return REFUSED, str(error).partition("\n")[0]
+        return REFUSED, str(error)
     except Exception:  # noqa: BLE001 -- reported as the verdict
         return CRASHED, traceback.format_exc(limit=-2)

@@ -138,9 +138,11 @@ class Original:
         )
 
 
-def generate(draw, name, fidelity, *, count):
+def generate(draw, name, fidelity, *, count, without=()):
     """Return a table whose columns a format of this fidelity can represent."""
-    columns = draw.sample([each for each in COLUMNS if each.needs <= fidelity], 7)
+    columns = draw.sample(
+        [each for each in COLUMNS if each.needs <= fidelity and each.name not in without], 7
+    )
     # A column that is always null here has values only in the middle.
     null_shares = [draw.choice((0, 0, 0.2, 1)) for _ in columns]
 

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 from contextlib import ExitStack, redirect_stderr, redirect_stdout
 from decimal import Decimal
 from pathlib import Path
@@ -13,6 +14,7 @@ from ottla.cli.main import cli, run
 from ottla.cli.records.sql import sql
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
+from ottla.tables import TableError
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.forked_brokers import launch
 
@@ -21,12 +23,18 @@ HAS_TYPES = any("--typed" in each.opts for each in sql.params)
 
 HAS_KEYS = "key" in cli.list_commands(None)
 
+_REAL_DOUBT = re.compile(r"column '?(?:(zip)'? .*because '007'|(room)'? .*because '12b')")
+"""The originals have these values among digits."""
+
 
 class RefusedError(Exception):
     """Ottla has reported that it cannot do something."""
 
 
 class Site(ExitStack):
+    has_declared_text = False
+    """Whether the current journey's topics declare their text, so that nothing is in doubt."""
+
     def __enter__(self):
         with ExitStack() as stack:
             self.folder = Path(stack.enter_context(TemporaryDirectory(prefix="ottla-journeys-")))
@@ -57,6 +65,22 @@ class Site(ExitStack):
         if status == 1:
             raise RefusedError(errors.getvalue())
         return path.read_bytes()
+
+    def settled(self, call):
+        """Repeat a call with the columns that its error names as text, if its doubts are real."""
+        try:
+            return call(())
+        except (RefusedError, TableError) as error:
+            lines = [each for each in str(error).splitlines() if "Nothing was sent" not in each]
+            doubts = [_REAL_DOUBT.search(each) for each in lines]
+            if self.has_declared_text or not all(doubts):
+                raise
+        return call([each[1] or each[2] for each in doubts])
+
+    def produce(self, *words):
+        self.settled(
+            lambda texts: self.ottla("produce", *words, *(f"--text-column={x}" for x in texts))
+        )
 
     def http(self, path, body=None):
         url = f"http://{self.cluster.brokers[0].ready_line['http']}{path}"

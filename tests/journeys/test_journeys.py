@@ -19,7 +19,7 @@ WAYS = {
     "Parquet folders": "Polars",
     "tables.write": "Parquet re-imported",
     "classes": "ottla sql as JSON lines",
-    "classes with declare_types": "read and written back",
+    "dictionaries": "read and written back",
     "HTTP": "ottla key",
 }
 

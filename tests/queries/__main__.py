@@ -1,9 +1,9 @@
 """``make queries``: prints each wrong or refused answer, then the counts of the verdicts.
 
 It generates 2,000 queries from DuckDB's catalogue of functions and from its clauses, and runs each
-with and without ``--typed``. Every answer must be that of DuckDB on the source. A note excuses a
-difference only in a column such as ``17.1``, ``17.10``. At most 2% may be refused, each with a
-remedy.
+with and without ``--typed``. Every answer must be that of DuckDB on the source. A query may fail
+for a real doubt, as in a column with ``17.1`` and ``17.10``. At most 2% may be refused otherwise,
+each with a remedy.
 
 With ``BASE=DIRECTORY``, the right answers of that checkout must keep their values, types and
 spellings, and the ratio of the CPU times is printed.
@@ -23,7 +23,7 @@ from ottla.testing.forked_brokers import launch
 from tests.queries import answering
 from tests.queries.judge import (
     CHANGED,
-    NOTED,
+    DOUBTED,
     REFUSED,
     REFUSED_SHARE_MAX,
     RIGHT,
@@ -74,10 +74,14 @@ class Tally:
             self.counts[f"base, {mode}"][earlier] += 1
             if earlier == verdict == RIGHT:
                 self.cpu_s += {mode: answer.cpu_s, f"base, {mode}": before.cpu_s}
-            if earlier == RIGHT and (changed := change(case, before, answer)):
+            if (
+                earlier == RIGHT
+                and verdict != DOUBTED
+                and (changed := change(case, before, answer))
+            ):
                 verdict, reason = (verdict, reason) if verdict in WRONG else (CHANGED, changed)
         self.counts[mode][verdict] += 1
-        if verdict not in {RIGHT, NOTED}:
+        if verdict not in {RIGHT, DOUBTED}:
             reason = " ".join(reason.split())[:400]
             print(f"{case.number} {mode}, {verdict}: {case.query.text}\n    {reason}", flush=True)
 

@@ -1,18 +1,14 @@
 """Asks one checkout of Ottla. As a program, it answers the pickled calls on its standard input."""
 
-import logging
 import pickle
 import sys
 import time
-from logging.handlers import BufferingHandler
 
 from ottla import tables
 
 
 def answer(bootstrap, query, is_typed):
-    """Return the table, the failure or the crash, the notes, and the seconds of CPU."""
-    logger, notes = logging.getLogger("ottla.tables"), BufferingHandler(sys.maxsize)
-    logger.addHandler(notes)
+    """Return the table, the failure or the crash, and the seconds of CPU."""
     started = time.process_time()
     try:
         result = {"table": tables.sql(query, typed=is_typed, bootstrap_servers=bootstrap)}
@@ -20,10 +16,8 @@ def answer(bootstrap, query, is_typed):
         result = {"failure": str(error)}
     except Exception as error:  # noqa: BLE001
         result = {"crash": repr(error)}
-    finally:
-        logger.removeHandler(notes)
     result["cpu_s"] = time.process_time() - started
-    return result | {"notes": [each.getMessage() for each in notes.buffer]}
+    return result
 
 
 if __name__ == "__main__":

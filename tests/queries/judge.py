@@ -19,10 +19,10 @@ from tests.queries.clauses import Query, generate
 from tests.queries.functions import Functions
 from tests.queries.sources import FROM_JSON, NESTED, UNQUOTED, Source, rows_of
 
-RIGHT, NOTED, REFUSED = "right", "noted", "refused"
+RIGHT, DOUBTED, REFUSED = "right", "doubted", "refused"
 NO_REMEDY, DIFFERENT, CHANGED, CRASHED = "no remedy", "different", "changed", "crashed"
 WRONG = (NO_REMEDY, DIFFERENT, CHANGED, CRASHED)
-VERDICTS = (RIGHT, NOTED, REFUSED, *WRONG)
+VERDICTS = (RIGHT, DOUBTED, REFUSED, *WRONG)
 
 REFUSED_SHARE_MAX = 0.02
 """Of the answers in one mode, so that refusing everything does not pass."""
@@ -31,17 +31,18 @@ _ATTEMPTS_PER_SUBJECT = 10
 """Otherwise the functions that accept any arguments would crowd out the others."""
 
 _REMEDY = re.compile(r"; (specify|cast|convert|write|use|compare)\b")
-_TWO_SPELLINGS = re.compile(r"column (\S+) is matched and grouped as text, so '(.+?)' and '(.+?)'")
+_TWO_SPELLINGS = re.compile(r"in column (\S+), '(.+?)' and '(.+?)'.* are equal as values")
 _BESIDE_TEXT = re.compile(r"column (\S+) is compared as text, because the query combines")
 _AS_KEY = re.compile(r"column (\S+) is used as a key in JSON")
+_STAR = re.compile(r"(select|distinct|,|\.|columns\() ?\*|^(from|(un)?pivot|summarize) ")
 _NO_NUMBERS = ("paid", "code", "word")
 """A list or a comparison of these and of numbers has no common type but text."""
 
 _OF_RECORD = re.compile(r"\b_(partition|offset|timestamp|key|deleted)")
 """A star also selects these columns, which the source lacks."""
 
-_UNCLEAR = ("version", "part", "edition")
-"""Nothing shows whether they are numbers, so a message that names one excuses any answer."""
+_UNCLEAR = ("version", "part", "edition", "code")
+"""Nothing shows whether they are numbers, so a query that uses one may fail, but not be wrong."""
 
 
 class Case(Struct):
@@ -54,7 +55,6 @@ class Case(Struct):
 
 class Answer(Struct):
     cpu_s: float
-    notes: list[str]
     table: pa.Table | None = None
     failure: str | None = None
     crash: str | None = None
@@ -86,12 +86,7 @@ class Judge:
         """Return the verdict and its reason."""
         if answer.crash:
             return CRASHED, answer.crash
-        text, remarks = case.query.text, [answer.failure] if answer.failure else answer.notes
-        # Beside numbers without quotes, digits in quotes may be meant as text.
-        unclear = [*_UNCLEAR, *["n", "sizes"] * (FROM_JSON in text and not is_typed)]
-        noted = {name for name in unclear for each in remarks if _names(each, name)}
-        noted |= {name for each in remarks if (name := self._rightly_kept_as_text(text, each))}
-        is_noted = any(_names(text, name) or "(columns(* " in text for name in noted)
+        text = case.query.text
         if answer.failure:
             used = text.replace("select id", "")
             has_no_text = FROM_JSON in text and any(_names(used, each) for each in UNQUOTED)
@@ -99,44 +94,40 @@ class Judge:
                 return RIGHT, ""  # as DuckDB does
             if not _REMEDY.search(answer.failure):
                 return NO_REMEDY, answer.failure
-            return NOTED if is_noted else REFUSED, answer.failure
+            lines = answer.failure.splitlines()
+            # An error of DuckDB comes first, and a doubt that has caused it follows.
+            is_real = (any if "Error" in lines[0] else all)(self._is_real(text, x) for x in lines)
+            return DOUBTED if is_real else REFUSED, answer.failure
         rows = _rows(answer)
+        same = _same if is_typed else self._same_or_spelled
+        reasons = [_difference(each, rows, case.query.is_ordered, same) for each in case.readings]
+        return (DIFFERENT, reasons[0]) if all(reasons) else (RIGHT, "")
 
-        def differences(same):
-            return [_difference(each, rows, case.query.is_ordered, same) for each in case.readings]
-
-        if not all(reasons := differences(_same if is_typed else self._same_or_spelled)):
-            return RIGHT, ""
-        if noted and not all(differences(self._same_or_converted)):  # as by `select *`
-            is_noted = True
-        return NOTED if is_noted else DIFFERENT, "; ".join([reasons[0], *answer.notes])
-
-    def _rightly_kept_as_text(self, query, note):
-        """Return the column of a note, if the query gives a reason for that note."""
-        if found := _TWO_SPELLINGS.match(note):
+    def _is_real(self, query, doubt):
+        """Return whether the query and the source give a reason for a doubt."""
+        if any(
+            _names(doubt, f"column {x}") and (_names(query, x) or _STAR.search(query))
+            for x in _UNCLEAR
+        ):
+            return True
+        if found := _TWO_SPELLINGS.match(doubt):
             sent = (s.values() for c, s in self.source.spellings.items() if _uses(query, c))
-            texts = {*re.findall(r"'(.*?)'", query), *chain.from_iterable(sent)}
+            literals = re.findall(r"'(.*?)'", query) + re.findall(r"\d+\.\d+", query)
             _, one, other = found.groups()
-            is_right = one != other and {one, other} <= texts and float(one) == float(other)
-        elif found := _BESIDE_TEXT.match(note):
-            is_right = any(_names(query, each) for each in _NO_NUMBERS)
-        else:
-            found = _AS_KEY.match(note)
-            is_right = re.search("json_extract|->", query)
-        return found[1] if found and is_right else None
-
-    def _same_or_converted(self, right, found):
-        if isinstance(right, str) and isinstance(found, float):
-            return self._same_or_spelled(found, right)
-        return _same(right, found, self._same_or_converted)
+            is_sent = {one, other} <= {*literals, *chain.from_iterable(sent)}
+            with suppress(ValueError):
+                return is_sent and one != other and float(one) == float(other)
+        if _BESIDE_TEXT.match(doubt):
+            return any(_names(query, each) for each in _NO_NUMBERS)
+        return bool(_AS_KEY.match(doubt) and re.search("json_extract|->", query))
 
     def _same_or_spelled(self, right, found):
         """Without ``typed``, a value may come back as its text."""
         if not isinstance(found, str):
             return _same(right, found, self._same_or_spelled)
         values = [*self.source.meanings.get(found, ())]
-        if isinstance(right, str):  # DuckDB casts the default of lag('text', ...) to text
-            return right in {found, *(str(v) for v in values if isinstance(v, date | time))}
+        if isinstance(right, str):
+            return right == found
         for parse in (float, datetime.fromisoformat, time.fromisoformat):  # of a literal
             with suppress(ValueError):
                 values.append(parse(found))
@@ -152,8 +143,7 @@ def change(case, before, after):
     old, new = ([f"{x.name} {x.type}" for x in each.table.schema] for each in (before, after))
     for was, now in zip(old, new, strict=False):
         if was != now:
-            was_text_for_na = any("counts as missing" in each for each in after.notes)  # in 0.5.0
-            return None if was_text_for_na else f"the column {was} is now {now}"
+            return f"the column {was} is now {now}"
     return _difference(rows_of(before.table), rows_of(after.table), case.query.is_ordered, _same)
 
 

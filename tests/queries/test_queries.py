@@ -9,8 +9,8 @@ from tests.queries.answering import answer
 from tests.queries.clauses import Query
 from tests.queries.judge import (
     DIFFERENT,
+    DOUBTED,
     NO_REMEDY,
-    NOTED,
     REFUSED,
     RIGHT,
     Answer,
@@ -44,10 +44,11 @@ def test_answer_is_that_of_duckdb_on_the_source(judge, bootstrap, number):
     found = Answer(**answer(bootstrap, case.query.text, is_typed))
 
     verdict, reason = judge.verdict(case, found, is_typed=is_typed)
-    assert verdict in {RIGHT, NOTED}, f"{case.query.text}: {reason}"
+    assert verdict in {RIGHT, DOUBTED}, f"{case.query.text}: {reason}"
 
 
-KEPT_APART = "column price is matched and grouped as text, so '9.50' and '9.5' differ"
+UNCLEAR = "column version is text; cast it"
+SPELLINGS = "in column price, '9.50' and '9.5' are equal as values; specify its type"
 
 
 def case_of(text, values):
@@ -55,8 +56,8 @@ def case_of(text, values):
     return Case(0, Query(text, [], "order by" in text), rows, [rows])
 
 
-def answer_of(values, *notes):
-    return Answer(0, list(notes), pa.table({"x": values}))
+def answer_of(values):
+    return Answer(0, pa.table({"x": values}))
 
 
 @pytest.mark.parametrize(
@@ -65,16 +66,17 @@ def answer_of(values, *notes):
         ("select price", answer_of(["10.00", "9.50"]), False, RIGHT),
         ("select price", answer_of(["10.00", "9.50"]), True, DIFFERENT),
         ("select price order by 1", answer_of([10, 9.5]), True, DIFFERENT),
-        ("select price", answer_of([9.5, 9.5], "column price is text"), True, DIFFERENT),
-        ("select price", answer_of([9.5], "column version is text"), True, DIFFERENT),
-        ("select version", answer_of([9.5], "column version is text"), True, NOTED),
-        ("select price = ratio", answer_of([9.5], KEPT_APART), False, NOTED),
-        ("select price", answer_of([9.5], KEPT_APART), False, DIFFERENT),
-        ("select price", Answer(0, [], failure="it is text; cast it"), True, REFUSED),
-        ("select price", Answer(0, [], failure="Binder Error"), True, NO_REMEDY),
+        ("select version", answer_of([9.5]), True, DIFFERENT),
+        ("select price", Answer(0, failure=UNCLEAR), True, REFUSED),
+        ("select version", Answer(0, failure=UNCLEAR), True, DOUBTED),
+        ("select version", Answer(0, failure=f"{UNCLEAR}\n{SPELLINGS}"), True, REFUSED),
+        ("select price = ratio", Answer(0, failure=SPELLINGS), False, DOUBTED),
+        ("select price", Answer(0, failure=SPELLINGS), False, REFUSED),
+        ("select price", Answer(0, failure="it is text; cast it"), True, REFUSED),
+        ("select price", Answer(0, failure="Binder Error"), True, NO_REMEDY),
     ],
 )
-def test_verdict_depends_on_values_order_and_notes(judge, text, found, is_typed, verdict):
+def test_verdict_depends_on_values_order_and_doubts(judge, text, found, is_typed, verdict):
     assert judge.verdict(case_of(text, [9.5, 10.0]), found, is_typed=is_typed)[0] == verdict
 
 

@@ -109,10 +109,18 @@ def source():
 
 
 @pytest.fixture(
-    scope="module", params=["declared", pytest.param("captured earlier", marks=pytest.mark.slow)]
+    scope="module", params=[pytest.param("declared", marks=pytest.mark.slow), "captured earlier"]
 )
 def orders(topics, source, request):
-    headers = [types_header(DECLARED)] if request.param == "declared" else []
+    return captured(topics, source, [types_header(DECLARED)] * (request.param == "declared"))
+
+
+@pytest.fixture(scope="module")
+def undeclared(topics, source):
+    return captured(topics, source, [])
+
+
+def captured(topics, source, headers):
     records = [
         (b'{"id":%d}' % row["id"], json.dumps(row, default=as_captured).encode()) for row in source
     ]
@@ -164,14 +172,13 @@ def test_query_gives_the_answer_of_the_source(topics, source, orders, caplog, *,
         ),
     ],
 )
-def test_query_that_is_right_on_text_keeps_its_result_and_types(topics, orders, query, caplog):
-    query = query.replace(" T", f" {orders}")
+def test_query_that_is_right_on_text_keeps_its_result_and_types(topics, undeclared, query):
+    query = query.replace(" T", f" {undeclared}")
     with connect() as database:
-        database.register(orders, topics.read(orders))
+        database.register(undeclared, topics.read(undeclared))
         expected = database.sql(query).to_arrow_table()
 
     assert topics.sql(query).equals(expected)
-    assert not caplog.text
 
 
 def answer(topics, query, values, *parameters, **options):
@@ -208,15 +215,14 @@ def test_number_among_strings_does_not_put_them_in_quotes(topics):
 
 
 @pytest.mark.slow
-def test_one_record_that_disagrees_is_named_with_a_remedy(topics, caplog):
+@pytest.mark.parametrize("function", ["max", "sum"])
+def test_one_record_that_disagrees_is_named_with_a_remedy(topics, function):
     topic = with_middle(topics, [{"a": "soon"}, {"a": "10"}], {"a": "9"})
     message = "column a is text, because 'soon' (partition 0, offset 2000) is not a number"
 
-    assert answer(topics, "select max(a) from T", topic) == ["soon"]
-    assert f"{message}; convert it in SQL with try_cast(a as double)" in caplog.text
     with pytest.raises(tables.TableError) as raised:
-        answer(topics, "select sum(a) from T", topic)
-    assert message in str(raised.value)
+        answer(topics, f"select {function}(a) from T", topic)
+    assert f"{message}; convert it in SQL with try_cast(a as double)" in str(raised.value)
 
 
 @pytest.mark.slow
@@ -243,25 +249,25 @@ def test_two_spellings_of_a_time_are_one_group(topics):
 
 
 @pytest.mark.slow
-def test_versions_stay_distinct_with_a_note(topics, caplog):
+def test_versions_are_distinct_only_if_they_are_specified_as_text(topics):
     query = "select count(distinct a), count(*) filter (a = '1.10') from T"
 
-    assert answer(topics, query, ["1.1", "1.10"]) == [2, 1]
-    assert "grouped as text, so '1.1' and '1.10' (partition 0, offset 1) differ" in caplog.text
+    with pytest.raises(tables.TableError, match=r"'1\.1' and '1\.10' \(partition 0, offset 1\)"):
+        answer(topics, query, ["1.1", "1.10"])
+    assert answer(topics, query, ["1.1", "1.10"], types={"a": "text"}) == [2, 1]
 
 
 @pytest.mark.slow
-def test_part_of_a_column_of_mixed_types_is_not_compared_in_silence(topics, caplog):
-    answer(topics, "select max(a.n) from T", [{"n": 9}, {"n": 10}, "none"])
-
-    assert "column a is JSON" in caplog.text
+def test_part_of_a_column_of_mixed_types_is_not_compared(topics):
+    with pytest.raises(tables.TableError, match="column a is JSON"):
+        answer(topics, "select max(a.n) from T", [{"n": 9}, {"n": 10}, "none"])
 
 
 @pytest.mark.slow
 def test_declared_decimals_without_quotes_add_exactly(topics):
     topic = topics.new([{"a": 0.1}, {"a": 0.2}], headers=[types_header({"a": "decimal(3,1)"})])
 
-    assert answer(topics, "select sum(a) from T", topic) == [0.3]
+    assert answer(topics, "select sum(a) from T", topic) == [Decimal("0.3")]
 
 
 @pytest.fixture(scope="module")
@@ -305,35 +311,27 @@ def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
 
 
 @pytest.mark.slow
-def test_query_that_is_too_deep_to_rewrite_runs_with_a_note(topics, caplog):
+def test_query_that_is_too_deep_to_rewrite_runs(topics):
     query = f"select {' + '.join(['a::int'] * 280)} from T order by a"
 
     assert answer(topics, query, ["1"]) == [280]
-    assert "nested too deeply" in caplog.text
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "query",
     [
-        "select code from T order by code",
-        "select max(code), count(*) filter (code > '5') from T",
         "select size, seen from T a join T b using (size, seen) order by a.id",
         "select size from T join (select weight as size from T) using (size) order by id",
-        "select version from T a join T b using (version) order by a.id",
-        "select count(*) from T a join T b on a.version = b.version",
         "select histogram(day), list_append(list(size order by id), '1.0') from T",
         "select size from T intersect select size from T where id = 1",
-        "pivot T on version in ('1.1', '1.10') using first(size) group by id order by id",
     ],
 )
 def test_undeclared_text_keeps_its_right_result_and_types(topics, query):
     columns = {
         "id": [1, 2],
-        "code": ["9", "10"],
         "size": ["9.5", "10.25"],
         "weight": [9.5, 10.25],
-        "version": ["1.1", "1.10"],
         "day": ["2026-01-31", "2026-02-01"],
         "seen": ["2026-01-31T10:00:00Z", "2026-01-31T10:00:00.5Z"],
         "flag": ["true", "false"],
@@ -347,11 +345,10 @@ def test_undeclared_text_keeps_its_right_result_and_types(topics, query):
 
 
 @pytest.mark.slow
-def test_digits_beside_numbers_sort_as_text_with_a_note(topics, caplog):
+def test_digits_beside_numbers_sort_as_numbers(topics):
     topic = with_middle(topics, [{"a": "10", "n": 1}], {"a": "9"})
 
-    assert answer(topics, "select max(a) from T", topic) == ["9"]
-    assert "sorted as text; specify typed=True" in caplog.text
+    assert answer(topics, "select max(a) from T", topic) == ["10"]
 
 
 @pytest.mark.slow
@@ -393,16 +390,9 @@ def test_table_without_rows_has_the_columns_that_a_query_names(
 
 
 @pytest.mark.slow
-def test_pivot_without_a_list_says_that_it_unites_versions(topics, caplog):
-    assert answer(topics, "pivot (select a from T) on a", ["1.1", "1.10"]) == [2]
-    assert "'1.1' and '1.10' (partition 0, offset 1) are equal" in caplog.text
-
-
-@pytest.mark.slow
-def test_offsets_of_an_export_do_not_make_digits_text(topics):
-    topic = topics.new([{"a": "9", "_offset": 0}, {"a": "10", "_offset": 1}])
-
-    assert answer(topics, "select max(a) from T", topic) == ["10"]
+def test_pivot_without_a_list_does_not_unite_versions(topics):
+    with pytest.raises(tables.TableError, match="are equal as values"):
+        answer(topics, "pivot (select a from T) on a", ["1.1", "1.10"])
 
 
 @pytest.fixture(scope="module")

@@ -29,7 +29,7 @@ START = datetime(2026, 1, 28, tzinfo=UTC)
 VALUES = {
     "coupon": ["SPRING", "a,b;c", 'say "hi"', "two\nlines", "été", "NA", "null", "", None],
     "country": ["DE", "FR", "", None],
-    "zip": ["01067", "10115", "9", None],
+    "zip": ["01067", "10115", "90402", None],
     "remark": [None] * 5 + ["call back"],
     "unused": [None],
     "units": [-3, 0, 9, 10, 100, None],

@@ -1,4 +1,8 @@
-"""A column has one meaning in a query, and a guess makes no texts equal in silence."""
+"""A column has one meaning in a query, and a doubt about it fails with a remedy that works."""
+
+import json
+import re
+from datetime import date
 
 import pyarrow as pa
 import pytest
@@ -6,6 +10,7 @@ import pytest
 from ottla import tables
 from ottla.record.declared_types import types_header
 from tests.tables.test_coercion import answer
+from tests.tables.test_json import with_middle
 
 pytestmark = pytest.mark.integration
 
@@ -51,7 +56,7 @@ def table(topics):
             pytest.param(*each, marks=slow)
             for each in [
                 ("select count(*) from T where columns('^(n|id)$') is not null", [3]),
-                ("select count(*) from T where list_contains([price], '9.5')", [2]),
+                ("select count(*) from T where list_contains([price], '9.50')", [2]),
                 ("select year(max(x)) from (select day x from T union select due from T)", [2014]),
                 ("select count(*) from T where n not in ['9']", [2]),
                 ("select count(*) from T join (select due as day from T) using (day)", [3]),
@@ -90,37 +95,72 @@ def test_failure_that_names_no_type_has_a_remedy_too(topics, table):
         answer(topics, "select jaccard(id, '') from T", table)
 
 
-def test_word_for_a_missing_number_is_null_with_a_note(topics, table, caplog):
+def test_word_for_a_missing_number_is_null(topics, table):
     query = "select max(delay), avg(delay) from T where delay <> 'NA'"
 
     assert answer(topics, query, table) == ["375", 237]
-    assert "in column delay, 'NA' (partition 0, offset 1) counts as missing" in caplog.text
 
 
-def test_whole_number_in_quotes_equals_its_fraction_with_a_note(topics, table, caplog):
-    assert answer(topics, "select count(*) from T where rain = '0'", table) == [2]
-    assert "'0.0' and '0' are equal" in caplog.text
+def test_default_of_lead_is_cast_to_text_from_its_natural_type(topics):
+    assert answer(topics, "select lead('False', 1, a) over () from T", ["True"]) == ["true"]
 
 
 @pytest.mark.parametrize(
-    ("query", "typed", "count"),
+    ("query", "values", "doubt", "right"),
     [
-        ("select count(*) from T x join U y on x.a = y.a", False, 1),
-        ("select count(*) from T join U using (a)", True, 2),
-        pytest.param("select count(*) from T join U using (a)", False, 1, marks=slow),
-        pytest.param(
-            "select count(*) from (select a from T union select a from U)", False, 3, marks=slow
+        ("select avg(a) from T", ["4", "-"], "'-' .* may be missing or zero", 4),
+        ("select count(*) from T where a = 17.1", ["17.10", "9.3"], "'17.10' and '17.1'", 1),
+        ("select count(*) from T where a = '0'", ["0.0", "9.5"], "'0.0' and '0' are equal", 1),
+        ("select max(a) from T", ["1.234", "2.345"], "may separate thousands", 2.345),
+        (
+            "select hour(max(a)) from T",
+            ["2026-01-31T12:00:00+02:00", "2026-01-31T11:00:00"],
+            "only some times have a zone",
+            11,
         ),
-        pytest.param("select count(*) from T where a in (select a from U)", True, 2, marks=slow),
-        pytest.param("select count(*) from T where a = '17.1'", False, 0, marks=slow),
     ],
 )
-def test_versions_that_meet_are_both_named(topics, caplog, *, query, typed, count):
+def test_doubt_fails_until_the_type_that_it_names_is_specified(topics, query, values, doubt, right):
+    with pytest.raises(tables.TableError, match=doubt) as raised:
+        answer(topics, query, values)
+    types = json.loads(re.search(r"types=(\{.*?\})", str(raised.value))[1])
+
+    assert answer(topics, query, values, types=types) == [right]
+
+
+def test_formatted_amount_fails_only_a_query_that_depends_on_its_type(topics):
+    topic = topics.new({"a": each} for each in ("9.4", "35.6", "1,200.50"))
+
+    with pytest.raises(tables.TableError, match=r"'1,200\.50' .* replace and a cast"):
+        answer(topics, "select max(a) from T", topic)
+    assert answer(topics, "select max(replace(a, ',', '')::double) from T", topic) == [1200.5]
+    assert answer(topics, "select a from T where a like '1%'", topic) == ["1,200.50"]
+
+
+@slow
+def test_doubt_that_a_record_beyond_the_sample_settles_does_not_fail(topics):
+    topic = with_middle(topics, [{"a": "31/01/2026"}], {"a": "01/02/2026"})
+
+    assert answer(topics, "select month(a) from T limit 1", topic) == [2]
+    assert topics.column(topic, "a", typed=True, limit=1) == [date(2026, 2, 1)]
+
+
+@pytest.mark.parametrize(
+    ("query", "typed"),
+    [
+        ("select count(*) from T x join U y on x.a = y.a", False),
+        ("select count(*) from T join U using (a)", True),
+        pytest.param("select count(*) from T join U using (a)", False, marks=slow),
+        pytest.param("select a from T union select a from U", False, marks=slow),
+        pytest.param("select count(*) from T where a in (select a from U)", True, marks=slow),
+        pytest.param("select count(*) from T where a = '17.1'", False, marks=slow),
+    ],
+)
+def test_versions_that_meet_fail_and_are_both_named(topics, *, query, typed):
     query = query.replace(" U", f" {topics.new([{'a': '17.1'}, {'a': '9.3'}])}")
 
-    assert answer(topics, query, ["17.10", "9.3"], typed=typed) == [count]
-    assert all(each in caplog.text for each in ("'17.1'", "'17.10'"))
-    assert ("are equal" if typed else "differ") in caplog.text
+    with pytest.raises(tables.TableError, match=r"'17\.10?' and '17\.10?' are equal"):
+        answer(topics, query, ["17.10", "9.3"], typed=typed)
 
 
 def test_guessed_number_equals_a_declared_one_of_its_value(topics):
@@ -131,35 +171,27 @@ def test_guessed_number_equals_a_declared_one_of_its_value(topics):
 
 
 @pytest.mark.parametrize("part", ["doc->>id", pytest.param("(doc->id)->>'$'", marks=slow)])
-def test_digits_are_a_key_in_json_with_a_note(topics, table, caplog, part):
+def test_digits_that_may_be_a_key_or_an_index_in_json_fail(topics, table, part):
     query = f"""select max({part}) from T, (select '{{"2": "two"}}' as doc)"""
 
-    assert answer(topics, query, table) == ["two"]
-    assert "write id::int if it is an index" in caplog.text
+    with pytest.raises(tables.TableError, match="write id::int if it is an index"):
+        answer(topics, query, table)
+    assert answer(topics, query.replace(">id", ">(id::text)"), table) == ["two"]
 
 
-def test_typed_read_names_the_texts_that_it_makes_equal(topics, table, caplog):
-    topics.read(table, columns=["version"], typed=True)
+def test_typed_scan_fails_before_it_returns_texts_as_equal(topics, table):
+    with pytest.raises(tables.TableError, match=r"'17\.1' and '17\.10' \(partition 0, offset 1\)"):
+        next(topics.scan(table, columns=["version"], typed=True))
+    assert topics.column(table, "id", columns=["id"], typed=True) == [1, 2, 3, 4]
 
-    assert "'17.1' and '17.10' (partition 0, offset 1) are equal" in caplog.text
 
-
-def test_column_that_duckdb_need_not_read_has_its_note(topics, table, caplog):
+def test_doubt_about_a_column_that_duckdb_need_not_read_fails(topics, table):
     query = "select count(*) from T where version between '17.1' and '9.3'"
 
-    assert answer(topics, query, table, typed=True) == [0]
-    assert "'17.1' and '17.10' (partition 0, offset 1) are equal" in caplog.text
+    with pytest.raises(tables.TableError, match="in column version"):
+        answer(topics, query, table, typed=True)
 
 
-def test_strict_turns_a_note_into_a_failure(topics, table):
-    with pytest.raises(tables.TableError, match=r"(?s)strict=True.*'NA'"):
-        answer(topics, "select max(delay) from T", table, strict=True)
-    with pytest.raises(tables.TableError, match=r"(?s)strict=True.*'17\.10'"):
-        topics.read(table, columns=["version"], typed=True, strict=True)
-
-
-def test_strict_accepts_what_the_user_has_decided(topics, table):
-    query = "select max(delay), count(distinct version) from T"
-    types = {"delay": "bigint", "version": "double"}
-
-    assert answer(topics, query, table, strict=True, types=types) == [375, 2]
+def test_describe_explains_a_doubt_without_failing(topics, table, caplog):
+    assert "version" in topics.sql(f"describe {table}", typed=True)["column_name"].to_pylist()
+    assert "in column version" in caplog.text

@@ -91,7 +91,7 @@ def test_declared_type_widens_to_hold_every_value(texts, declared, name):
     assert evidence_of(texts, *declared).type.name == name
 
 
-def test_declared_types_reach_a_typed_read_and_change_no_other(topics):
+def test_read_applies_the_declared_types(topics):
     columns = {
         "total": ("decimal(12,2)", "12.30", Decimal("12.30")),
         "bare": ("decimal(12,2)", 0.1, Decimal("0.10")),
@@ -107,11 +107,18 @@ def test_declared_types_reach_a_typed_read_and_change_no_other(topics):
     declared, sent, natural = ({n: each[at] for n, each in columns.items()} for at in range(3))
     topic = topics.new([sent, {}], headers=[("a", b"\xff"), types_header(declared), ("z", None)])
 
-    typed = topics.read(topic, typed=True)
+    typed = topics.read(topic)
 
     assert fields(typed) == [natural, dict.fromkeys(natural)]
     assert pl.from_arrow(typed).schema["never"] == pl.Date
-    assert fields(topics.read(topic))[0] == sent
+
+
+def test_partial_header_declares_nothing_about_other_fields(topics):
+    header = types_header({"day": "date"}, is_partial=True)
+    topic = topics.new([{"day": "2026-01-31", "n": n} for n in ("9", "10")], headers=[header])
+
+    assert fields(topics.read(topic))[0] == {"day": DAY, "n": "9"}
+    assert topics.sql(f"select max(n) from {topic}")[0].to_pylist() == ["10"]
 
 
 def test_column_that_was_added_later_has_its_declared_type(topics):
@@ -131,14 +138,13 @@ def test_declared_decimal_that_a_float_would_round_keeps_its_digits(topics):
 
 
 @pytest.mark.slow
-def test_text_beyond_the_sample_keeps_a_read_text_and_fails_a_scan(topics, caplog):
+def test_text_beyond_the_sample_fails_a_typed_read_and_a_scan(topics):
     topic = with_middle(topics, [{"a": "007"}], {"a": "1"})
 
-    assert set(topics.column(topic, "a", typed=True)) == {"1", "007"}
-    assert "column a is text, because '007' (partition 0, offset 2000)" in caplog.text
+    with pytest.raises(tables.TableError, match=r"a is text, because '007' \(.*offset 2000\)"):
+        topics.read(topic, typed=True)
     with pytest.raises(tables.ColumnMismatchError, match=r"field a: .*offset 2000.*infer_all=True"):
         list(topics.scan(topic, typed=True))
-    assert topics.scan(topic, typed=True, infer_all=True).schema.types[0] == pa.string()
 
 
 def test_specified_types_apply_to_their_fields_only(topics):

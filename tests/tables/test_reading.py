@@ -329,11 +329,36 @@ def test_null_that_earlier_releases_captured_is_a_deletion(topics):
     assert history.to_pylist()[2] == {"_deleted": True, "_value": b"null"}
 
 
-def test_null_under_any_other_key_is_a_row_with_a_note(topics, caplog):
+def test_null_under_any_other_key_fails_unless_it_is_skipped_or_kept(topics):
     topic = topics.new([(b"a", {"n": 1}), (b"b", b"null")], configs=COMPACTED)
 
-    assert topics.column(topic, "n") == [1, None]
-    assert "offset 1, have the value null" in caplog.text
+    with pytest.raises(tables.TableError, match="offset 1 has the value null"):
+        topics.sql(f"select count(*) from {topic}")
+    assert topics.column(topic, "n", on_error="skip") == [1]
+    assert topics.column(topic, "n", on_error="keep") == [1, None]
+
+
+def delete_and_compact(topics, topic, key):
+    topics.send(topic, [(key, None)])
+
+    def is_removed():
+        topics.send(topic, [(b"other", {"n": 0})])
+        return key.decode() not in topics.column(topic, "_key", latest=False)
+
+    wait_until(is_removed)
+
+
+@pytest.mark.usefixtures("frequent_compaction")
+@pytest.mark.parametrize("latest", [None, pytest.param(False, marks=pytest.mark.slow)])
+def test_read_with_a_position_fails_if_a_tombstone_was_removed_before_it(topics, latest):
+    configs = EAGERLY_COMPACTED | {"delete.retention.ms": "0"}
+    topic = topics.new([(b"a", {"n": 1}), (b"b", {"n": 2})], configs=configs)
+    position = tables.position_of(topics.read(topic))
+    delete_and_compact(topics, topic, b"b")
+
+    with pytest.raises(OffsetOutOfRangeError, match=r"removed tombstones .*delete\.retention\.ms"):
+        topics.read(topic, after=position, latest=latest)
+    assert not topics.read(topic, after=tables.position_of(topics.read(topic)))
 
 
 def test_records_after_an_open_transaction_are_reported(topics, caplog):

@@ -40,16 +40,15 @@ def evidence_of(texts, told=None):
     return evidence
 
 
-def doubts_in(text):
-    return set(re.findall("counts as missing|is read as a fraction|become the same value", text))
+DOUBT = "doubt"
 
 
 def verdict_of_query(texts):
     evidence = evidence_of(texts)
+    has_two_spellings = evidence.is_undeclared_number and evidence.two_spellings
     if evidence.type is None:
-        return "text", set()
-    said = [*evidence.assumptions, *["become the same value"] * bool(evidence.two_spellings)]
-    return evidence.type.family, doubts_in(" ".join(said))
+        return DOUBT if evidence.obstacle else "text"
+    return DOUBT if evidence.assumptions or has_two_spellings else evidence.type.family
 
 
 def verdict_of_import(texts):
@@ -61,9 +60,8 @@ def verdict_of_import(texts):
     try:
         found.columns()
     except CommandError:
-        return "text", set()
-    notes = " ".join(found.notes())
-    return re.search(r"x \((\w+)\)", notes)[1].replace("timestamptz", "date"), doubts_in(notes)
+        return DOUBT
+    return re.search(r"x \((\w+)\)", " ".join(found.notes()))[1].replace("timestamptz", "date")
 
 
 def test_query_and_import_give_generated_columns_the_same_verdict():
@@ -76,21 +74,24 @@ def test_query_and_import_give_generated_columns_the_same_verdict():
 
         verdict = verdict_of_query(texts)
 
-        assert verdict == verdict_of_import(texts), texts
-        kinds |= {verdict[0], *verdict[1]}
-    assert len(kinds) == 8
+        # An import sends a column that is not numbers as it is, and a query may have to sort it.
+        other = verdict_of_import(texts)
+        assert verdict == other or {verdict, other} == {DOUBT, "text"}, texts
+        kinds.add(verdict)
+    assert kinds == {"boolean", "date", "number", "time", DOUBT}
 
 
 @pytest.mark.parametrize(
     ("texts", "verdict"),
     [
-        (["1.200", "950"], ("text", set())),
-        (["1.200", "950", "2.5"], ("number", set())),
-        (["1.200", "950", "0.125"], ("number", set())),
-        (["1.200", "12.500"], ("number", {"is read as a fraction"})),
-        (["1.234", "950"], ("number", {"is read as a fraction"})),
-        (["99", "NA"], ("number", {"counts as missing"})),
-        (["NA"], ("text", set())),
+        (["1.200", "950"], DOUBT),
+        (["1.200", "950", "2.5"], "number"),
+        (["1.200", "950", "0.125"], "number"),
+        (["1.200", "12.500"], DOUBT),
+        (["1.234", "950"], DOUBT),
+        (["99", "NA"], "number"),
+        (["99", "-"], DOUBT),
+        (["NA"], "text"),
     ],
 )
 def test_point_and_missing_value_are_judged_by_the_whole_column(texts, verdict):
@@ -108,7 +109,7 @@ def test_many_layouts_of_text_do_not_hide_the_numbers_among_them():
 def test_specified_type_settles_the_point():
     evidence = evidence_of(["1.200", "950"], told="double")
 
-    assert (evidence.type.name, evidence.assumptions) == ("double", [])
+    assert (evidence.type.name, evidence.assumptions) == ("double", {})
 
 
 @pytest.mark.parametrize("text", REGIONAL)

@@ -45,8 +45,8 @@ class CellFormat:
     """Whether the cells themselves decide the types. Then an empty cell is always null."""
     texts: tuple[str, ...] = ()
     """The columns that stay text even so."""
-    is_strict: bool = False
-    """Whether a doubt about those types is a failure."""
+    numbers: tuple[str, ...] = ()
+    """The columns in which 9.5 and 9.50 are the same."""
 
 
 class Cells:

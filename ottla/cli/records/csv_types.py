@@ -16,6 +16,7 @@ from functools import partial
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.output import printable
 from ottla.cli.records.cells import CellFormat, Cells
 from ottla.cli.records.column_types import ColumnType, ColumnTypes, Kind
 from ottla.config.points_in_time import in_zone
@@ -24,6 +25,7 @@ from ottla.record.shapes import (
     CODE,
     FORMATTED,
     MISSING,
+    MISSING_OR_ZERO,
     SPELLINGS_MAX,
     TEXT,
     Shapes,
@@ -163,11 +165,12 @@ class CsvTypes:
 
     def columns(self) -> ColumnTypes:
         """Return the conversions; raises :exc:`CommandError` if a column is ambiguous."""
-        if self._columns and (unknown := set(self._spelling.texts) - self._columns.keys()):
-            raise CommandError(
-                f"--text-column {min(unknown)!r} is not one of the columns "
-                f"{named([*self._columns])}"
-            )
+        for option, names in (("text", self._spelling.texts), ("number", self._spelling.numbers)):
+            if self._columns and (unknown := set(names) - self._columns.keys()):
+                raise CommandError(
+                    f"--{option}-column {min(unknown)!r} is not one of the columns "
+                    f"{named([*self._columns])}"
+                )
         columns = {}
         for name, column in self._columns.items():
             shapes = column.shapes
@@ -184,8 +187,8 @@ class CsvTypes:
             columns[name] = ColumnType(
                 (kind,), is_nullable=True, needs_exact_name=True, nulls=nulls
             )
-        if self._spelling.is_strict and (doubts := list(self._doubts())):
-            raise CommandError("\n".join([*doubts, "Nothing was sent, because of --strict."]))
+        if doubts := list(self._doubts()):
+            raise CommandError("\n".join([*map(printable, doubts), "Nothing was sent."]))
         return columns
 
     def times(self) -> dict[str, str]:
@@ -194,34 +197,39 @@ class CsvTypes:
         return {name: kind for name, kind in types.items() if kind in _TIMES}
 
     def notes(self) -> Iterator[str]:
-        """Yield the types, and a warning for each doubt."""
+        """Yield the types, for the user to check."""
         if types := [f"{name} ({self._type(each)})" for name, each in self._columns.items()]:
             yield f"Types: {', '.join(types)}."
-        yield from (f"Warning: {doubt}." for doubt in self._doubts())
 
     def _doubts(self) -> Iterator[str]:
         for name, column in self._columns.items():
             start, as_text = f"column {name!r}", f"--text-column {name!r}"
             if self._type(column) == TEXT:
-                if obstacle := self._obstacle(column):
-                    yield f"{start} stays text, because {obstacle}, or specify {as_text}"
+                if name in self._spelling.numbers and column.shapes.counts:
+                    rarest, _ = column.shapes.counts.most_common()[-1]
+                    example = column.shapes.examples.get(TEXT, column.shapes.examples[rarest])
+                    yield f"{start} has {example}, which is not a plain number; {_CORRECT}"
+                elif obstacle := self._obstacle(column):
+                    yield f"{start} would stay text, because {obstacle}, or specify {as_text}"
                 continue
             if not self._is_interpreted(column):
                 continue
             for word, example in column.missing.items():
-                yield (
-                    f"in {start}, {example} counts as missing; specify --null {word!r} to confirm "
-                    f"that, or {as_text}"
-                )
+                if word in MISSING_OR_ZERO and self._type(column) not in _TIMES:
+                    yield (
+                        f"in {start}, {example} may be missing or zero; specify --null {word!r} "
+                        f"if it is missing, or {as_text}"
+                    )
             if number := column.shapes.doubtful_point:
                 yield (
-                    f"in {start}, {number} is read as a fraction, but its point may separate "
-                    "thousands; specify the right --decimal-separator, ',' or '.'"
+                    f"in {start}, the point in {number} may separate thousands; "
+                    "specify the right --decimal-separator, ',' or '.'"
                 )
-            if column.two_spellings:
+            is_guess = self._type(column) == "number" and name not in self._spelling.numbers
+            if column.two_spellings and is_guess:
                 yield (
-                    f"in {start}, {column.two_spellings} become the same value; spell them alike, "
-                    f"or specify {as_text} if they differ"
+                    f"in {start}, {column.two_spellings} are equal as values, but differ as text; "
+                    f"specify {as_text} if they differ, or else --number-column {name!r}"
                 )
 
     @staticmethod

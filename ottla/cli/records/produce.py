@@ -294,13 +294,7 @@ def _parse_time_zone(
     "is_typed",
     is_flag=True,
     help="CSV: send a column as numbers or booleans if all its cells are, and empty cells as null. "
-    "NA among numbers is null too, and 007 stays text.",
-)
-@click.option(
-    "--strict",
-    "is_strict",
-    is_flag=True,
-    help="With --typed: send nothing if there is a warning about a column's type.",
+    "NA among numbers is null too, and 007 stays text. If a type is in doubt, nothing is sent.",
 )
 @click.option(
     "--text-column",
@@ -308,6 +302,13 @@ def _parse_time_zone(
     metavar="NAME",
     multiple=True,
     help="Like --typed, but this column stays text, as a postal code should; can be repeated.",
+)
+@click.option(
+    "--number-column",
+    "number_columns",
+    metavar="NAME",
+    multiple=True,
+    help="Like --typed, but this column has numbers, so 17.1 equals 17.10; can be repeated.",
 )
 @click.option(
     "--delimiter",
@@ -425,8 +426,8 @@ def _input_format(
     names: Sequence[str],
     *,
     is_typed: bool,
-    is_strict: bool,
     text_columns: tuple[str, ...],
+    number_columns: tuple[str, ...],
     syntax: Syntax | None,
     is_csv: bool | None,
     is_parquet: bool,
@@ -458,10 +459,8 @@ def _input_format(
     )
     by_name = set(map(InputFormat(syntax=syntax).syntax_of, names))
     has_parquet = "parquet" in by_name
-    if is_strict and not (is_typed or text_columns):
-        raise click.UsageError("--strict needs --typed; otherwise no type is guessed")
     # JSON and Parquet have their types already.
-    is_typed = bool(text_columns or (is_typed and by_name & {"csv", "lines"}))
+    is_typed = bool(text_columns or number_columns or (is_typed and by_name & {"csv", "lines"}))
     if is_typed and by_name & {"json", "jsonl"}:
         raise click.UsageError("--typed and --text-column apply to CSV; send JSON separately")
     shared = CsvOptions(skipped_columns=skipped_columns if by_name == {"parquet"} else ())
@@ -483,7 +482,7 @@ def _input_format(
         times=times,
         is_typed=is_typed,
         texts=text_columns,
-        is_strict=is_strict,
+        numbers=number_columns,
     )
     return InputFormat(syntax=syntax, csv=csv, cells=cells, **others)
 

@@ -58,12 +58,7 @@ _BY_SUFFIX: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".par
 @click.option(
     "--typed",
     is_flag=True,
-    help="Give numbers and times that JSON holds as text their natural types, also in the result.",
-)
-@click.option(
-    "--strict",
-    is_flag=True,
-    help="Fail instead of printing a note about the values of a column. Use it in scheduled jobs.",
+    help="Return text that only looks like numbers or times as such. Declared types always apply.",
 )
 @click.option(
     "--type",
@@ -85,7 +80,6 @@ def sql(
     on_error: Literal["fail", "keep", "skip"],
     infer_all: bool,
     typed: bool,
-    strict: bool,
     types: tuple[str, ...],
     schema_registry: str | None,
     connection: Connection,
@@ -94,7 +88,7 @@ def sql(
 
     \b
     ottla sql "describe orders" --typed
-    ottla sql "select country, sum(amount) from orders group by 1" --typed
+    ottla sql "select country, sum(amount) from orders group by 1"
     ottla sql "from orders join 'customers.csv' using (customer)" --typed -o orders.parquet
 
     A topic's columns are the fields of its values, or 'value' for text, and _partition, _offset,
@@ -128,7 +122,6 @@ def sql(
         on_error=on_error,
         infer_all=infer_all,
         typed=typed,
-        strict=strict,
         types=told,
     )
     run_sql(query, selection, Output(output, kind, is_exact), connection, schema_registry)

@@ -54,7 +54,6 @@ _OPTIONS: Final = {
     'on_error="keep"': "--on-error keep",
     "infer_all=True": "--infer-all",
     "typed=True": "--typed",
-    "strict=True": "--strict",
     "latest=True": "--latest",
     "latest=False": "--history",
     ", or raise request_timeout_ms": "",
@@ -105,7 +104,7 @@ def _reworded(message: str) -> str:
     text = in_words_of_the_command_line(message)
     for argument, option in _OPTIONS.items():
         text = text.replace(argument, option)
-    told = r'types=\{"(.*?)": "(\w+)"\}'
+    told = r'types=\{"(.*?)": "([\w(),]+)"\}'
     text = re.sub(told, lambda found: f"--type {shlex.quote('='.join(found.groups()))}", text)
     return "\n".join(map(printable, text.split("\n")))
 
