@@ -44,7 +44,7 @@ def offsets_in(selection: Selection) -> GroupOffsets:
     if any(partition.topic == CONSUMER_OFFSETS for partition, _ in manifest.gaps()):
         raise BackupError(
             f"backup {manifest.number} lacks part of the groups' offsets; choose another backup "
-            "with --backup, or omit --with-offsets"
+            "with --backup, or add --no-offsets"
         )
     last: dict[tuple[bytes, int], bytes | None] = {}
     name = topic.name.encode()

@@ -233,7 +233,7 @@ async def _create(admin: Admin, selection: Selection, name: str) -> CreatedTopic
         raise BackupError(
             f"topic {name!r} already exists, and a restore never overwrites data; specify another "
             "name with --as, or delete the topic first. If a producer has recreated it after a "
-            "deletion, add --replace-recreated --with-offsets"
+            "deletion, add --replace-recreated"
         ) from None
     return created
 

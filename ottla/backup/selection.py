@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from itertools import dropwhile
+from typing import Final
 
 from ottla.backup.batches import Cut, committed, find_cut, outcomes_of, up_to, without_repeats
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
@@ -13,6 +14,7 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore
+from ottla.client.admin.importing import expiry_time_ms
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
@@ -24,9 +26,14 @@ from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, StoredFile
 
+_RETENTION: Final = "retention.ms"
+
 
 class Selection:
     """One backup, up to a point in time."""
+
+    _unexpiring: Collection[str] = ()
+    """The topics that are restored without a time limit."""
 
     def __init__(
         self,
@@ -97,10 +104,24 @@ class Selection:
         if topic.name in INTERNAL_TOPICS:
             return configs
         configs |= self._configs
+        if topic.name in self._unexpiring:
+            configs[_RETENTION] = "-1"
         configs |= missing_defaults(configs)
         before = ExistingTopic.of(topic.name, self.metadata.image)
         check_key_index(topic.name, configs, before=before)
         return configs
+
+    def keep_expired(self, now_ms: int) -> list[str]:
+        """Lift ``retention.ms`` where it would delete restored records, and return those topics.
+
+        A value in ``configs`` stays, and is a reason for a warning.
+        """
+        if _RETENTION in self._configs:
+            return []
+        topics = [each for each in self.topics if each.name not in INTERNAL_TOPICS]
+        names = [each.name for each in topics if self._has_expired(each, now_ms)]
+        self._unexpiring = {*self._unexpiring, *names}
+        return names
 
     def settings_of(self, topic: TopicBackup) -> TopicSettings:
         """Return those settings together with the source's defaults, as far as they are known."""
@@ -234,7 +255,17 @@ class Selection:
         settings = self.settings_of(topic)
         if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
             return False
-        return _has_records_before(topic, now_ms - settings.retention_ms)
+        time_ms = expiry_time_ms(settings.retention_ms, now_ms)
+        return _has_records_before(topic, time_ms) or any(
+            0 <= self._first_timestamp_ms(each) < time_ms for each in topic.partitions
+        )
+
+    def _first_timestamp_ms(self, partition: PartitionBackup) -> int:
+        """Return that of the first batch, which may be far older than the rest of its chunk."""
+        chunks = (each for each in partition.chunks if each.file not in self.skipped)
+        batches = (batch.header for each in chunks for batch in batches_in(self._read(each)))
+        kept = (each for each in batches if each.last_offset >= partition.start_offset)
+        return next((each.max_timestamp for each in kept), -1)
 
     def _has_old_keys(self, topic: TopicBackup, now_ms: int) -> bool:
         ttl_ms = key_ttl_ms(self.configs_of(topic))

@@ -21,9 +21,9 @@ def confirm(question: str, *, yes: bool) -> None:
         raise CommandError("nothing was changed")
 
 
-def warn(warnings: Sequence[str], *, yes: bool) -> None:
-    """Print warnings and, at a terminal, ask whether to continue. A script continues."""
-    for warning in warnings:
-        say(f"warning: {warning}")
-    if warnings and sys.stdin.isatty():
-        confirm("Continue?", yes=yes)
+def confirm_stakes(stakes: Sequence[str], question: str, *, yes: bool) -> None:
+    """Print what would be lost or end, and :func:`confirm` that. Without stakes, ask nothing."""
+    for stake in stakes:
+        say(f"warning: {stake}")
+    if stakes:
+        confirm(question, yes=yes)

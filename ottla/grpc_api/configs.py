@@ -97,4 +97,5 @@ def _entry(entry: DescribedConfig) -> configs_pb2.ConfigEntry:
         read_only=entry.is_read_only,
         sensitive=entry.is_sensitive,
         documentation=entry.documentation,
+        fallback_value=entry.fallback_value,
     )

@@ -40,7 +40,7 @@ class DescribeConfigsRequest(_message.Message):
     def __init__(self, resources: _Optional[_Iterable[_Union[DescribeConfigsRequest.Resource, _Mapping]]] = ...) -> None: ...
 
 class ConfigEntry(_message.Message):
-    __slots__ = ("key", "value", "default_value", "source", "read_only", "sensitive", "documentation")
+    __slots__ = ("key", "value", "default_value", "source", "read_only", "sensitive", "documentation", "fallback_value")
     class Source(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         UNSPECIFIED: _ClassVar[ConfigEntry.Source]
@@ -64,6 +64,7 @@ class ConfigEntry(_message.Message):
     READ_ONLY_FIELD_NUMBER: _ClassVar[int]
     SENSITIVE_FIELD_NUMBER: _ClassVar[int]
     DOCUMENTATION_FIELD_NUMBER: _ClassVar[int]
+    FALLBACK_VALUE_FIELD_NUMBER: _ClassVar[int]
     key: str
     value: str
     default_value: str
@@ -71,7 +72,8 @@ class ConfigEntry(_message.Message):
     read_only: bool
     sensitive: bool
     documentation: str
-    def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ..., default_value: _Optional[str] = ..., source: _Optional[_Union[ConfigEntry.Source, str]] = ..., read_only: _Optional[bool] = ..., sensitive: _Optional[bool] = ..., documentation: _Optional[str] = ...) -> None: ...
+    fallback_value: str
+    def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ..., default_value: _Optional[str] = ..., source: _Optional[_Union[ConfigEntry.Source, str]] = ..., read_only: _Optional[bool] = ..., sensitive: _Optional[bool] = ..., documentation: _Optional[str] = ..., fallback_value: _Optional[str] = ...) -> None: ...
 
 class DescribeConfigsResponse(_message.Message):
     __slots__ = ("resources",)

@@ -12,6 +12,7 @@ import click
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.metrics_port import parse_listen_address
+from ottla.cli.options import yes_option
 from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
@@ -182,8 +183,11 @@ def verify(directory: str, *, number: int | None, as_json: bool) -> None:
     help="Keep the backups since this time: 30d (ago), or 2026-01-31T12:00:00Z.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show which backups would be removed.")
-def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_run: bool) -> None:
-    """Remove old backups from DIR, and the records that only they have.
+@yes_option
+def prune(
+    directory: str, *, keep: int | None, keep_since: AtTime | None, dry_run: bool, yes: bool
+) -> None:
+    """Remove old backups from DIR, and the records that only they have, after confirmation.
 
     This is how records that the cluster has deleted leave the directory too. The newest backup is
     always kept, and is verified first; in a bucket, only by the sizes of its files. The last
@@ -193,7 +197,7 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
 
     if keep is None and keep_since is None:
         raise click.UsageError("specify --keep, --keep-since or both")
-    run.prune(directory, keep=keep or 1, since=keep_since, dry_run=dry_run)
+    run.prune(directory, keep=keep or 1, since=keep_since, dry_run=dry_run, yes=yes)
 
 
 @click.command
@@ -211,7 +215,7 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
     metavar="KEY=VALUE",
     multiple=True,
     callback=lambda _c, _p, texts: parse_settings(texts),
-    help="Change a setting of the restored topics, e.g. retention.ms=-1; can be repeated.",
+    help="Change a setting of the restored topics, e.g. segment.ms=1d; can be repeated.",
 )
 @click.option("--topic", metavar="NAME", help="Restore only this topic, into a running cluster.")
 @click.option("--as", "new_name", metavar="NAME", help="With --topic: the name of the new topic.")
@@ -222,9 +226,10 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
     "recreated the deleted topic, replace it, and append its records to the restored ones.",
 )
 @click.option(
-    "--with-offsets",
-    is_flag=True,
-    help="With --topic: also restore the groups' offsets. Running members rejoin their groups.",
+    "--with-offsets/--no-offsets",
+    default=None,
+    help="With --topic: whether to restore the groups' offsets. Running members then rejoin their "
+    "groups.  [default: unless --as is given]",
 )
 @click.option(
     "--data",
@@ -266,7 +271,7 @@ def prune(directory: str, *, keep: int | None, keep_since: AtTime | None, dry_ru
     callback=lambda _c, _p, texts: parse_configs(texts),
     help="From an archive: the name of a topic that has no description; can be repeated.",
 )
-@click.option("--yes", "-y", is_flag=True, help="Do not ask after a warning.")
+@click.option("--yes", "-y", is_flag=True, help="Do not ask if the result lacks records.")
 @connection_options
 def restore(
     directory: str,
@@ -277,7 +282,7 @@ def restore(
     topic: str | None,
     new_name: str | None,
     replace_recreated: bool,
-    with_offsets: bool,
+    with_offsets: bool | None,
     skip_damaged: bool,
     cluster: str | None,
     names: Mapping[str, str],
@@ -289,7 +294,8 @@ def restore(
 
     With --data or --log-dir, this writes the data directories of a new cluster, which you then
     start. With --topic, it creates a new topic in a running cluster. Records keep their offsets.
-    Existing records are never overwritten.
+    Existing records are never overwritten. A topic whose retention would delete restored records
+    gets retention.ms=-1.
 
     If there is no backup, DIR may be the archive of the lost cluster. That restores its archived
     records, their topics' settings and the schemas, and does not change the archive.
@@ -300,7 +306,7 @@ def restore(
     of_topic = {
         "--as": new_name is not None,
         "--replace-recreated": replace_recreated,
-        "--with-offsets": with_offsets,
+        "--with-offsets" if with_offsets else "--no-offsets": with_offsets is not None,
     }
     if topic is None and any(of_topic.values()):
         raise click.UsageError(f"{next(key for key in of_topic if of_topic[key])} needs --topic")

@@ -21,7 +21,7 @@ from ottla.backup.selection import Selection
 from ottla.backup.store import open_backups
 from ottla.cli.admin_call import with_admin
 from ottla.cli.backup.run import private_files
-from ottla.cli.confirmation import warn
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
@@ -95,17 +95,20 @@ def topic(
     name: str,
     *,
     replaces: bool,
-    with_offsets: bool,
+    with_offsets: bool | None,
     yes: bool,
 ) -> None:
-    """Restore one topic as ``name``."""
+    """Restore one topic as ``name``; by default with its offsets, if it keeps its name."""
     if (replaces or with_offsets) and isinstance(selection, ArchiveSelection):
         raise CommandError(
             f"{selection.store.location} is an archive, which has neither deleted topics nor "
             "groups; restore from a backup, or omit --replace-recreated and --with-offsets"
         )
+    if with_offsets is None:
+        is_renamed = name != selection.topics[0].name
+        with_offsets = not is_renamed and not isinstance(selection, ArchiveSelection)
     offsets = offsets_in(selection) if with_offsets else {}
-    warn(list(selection.warnings(now_ms=SystemClock().wall_ms())), yes=yes)
+    unexpiring = _prepare(selection, SystemClock().wall_ms(), yes=yes)
 
     async def restore(admin: Admin) -> Replaced:
         advance = progress.advance
@@ -120,6 +123,7 @@ def topic(
     with Progress("restored") as progress:
         result = with_admin(connection, restore)
     print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
+    _print_unexpiring([name] if unexpiring else [])
     for key, value in result.kept.items():
         print(f"It has {key}={value} as in the source, instead of this cluster's default.")
     if result.appended:
@@ -138,7 +142,7 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
     """Restore the directories of all brokers, or of one."""
     layout, now_ms = _layout(selection.metadata.image, target), SystemClock().wall_ms()
     directories = _directories(layout, target)
-    warn(list(selection.warnings(now_ms=now_ms)), yes=yes)
+    unexpiring = _prepare(selection, now_ms, yes=yes)
     location = None if target.archive is None else checked_location(target.archive)
     archive = None
     if (topics := archived_topics(selection)) and location is not None:
@@ -165,6 +169,7 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         store_location(target.data, location)
     print(f"Restored {as_text(directories)} from {_described(selection)}: {progress.summary()}.")
     print(f"The new cluster has the id {cluster_id}; its voters are {as_text(layout.voters)}.")
+    _print_unexpiring(unexpiring)
     source_defaults = selection.metadata.image.settings_of_broker(None, {})
     for key, value in lowered_settings(source_defaults, layout).items():
         print(f"It has {key}={value} instead of {source_defaults[key]}, to fit its brokers.")
@@ -175,6 +180,21 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         print(f"It has the source's settings: {defaults}.")
     _print_omissions(selection)
     _print_how_to_start(selection, layout, target)
+
+
+def _prepare(selection: Selection, now_ms: int, *, yes: bool) -> list[str]:
+    """Confirm what the result would lack, and return the topics whose retention is lifted."""
+    unexpiring = selection.keep_expired(now_ms)
+    confirm_stakes(list(selection.warnings(now_ms=now_ms)), "Restore nevertheless?", yes=yes)
+    return unexpiring
+
+
+def _print_unexpiring(names: Sequence[str]) -> None:
+    if names:
+        print(
+            "These topics have retention.ms=-1, because their retention would have deleted "
+            f"restored records: {', '.join(names)}. Set it again once those are no longer needed."
+        )
 
 
 def _print_how_to_start(selection: Selection, layout: Layout, target: Target) -> None:

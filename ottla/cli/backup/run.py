@@ -13,6 +13,7 @@ from ottla.backup.errors import DamagedBackupError, MissingBackupError
 from ottla.backup.manifest import Manifest, TopicBackup
 from ottla.backup.store import open_backups, spare_name
 from ottla.cli.arguments import AtTime
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import ByteCount, print_json, print_table, say
@@ -221,14 +222,18 @@ def _print_verdicts(verdicts: Mapping[int, maintenance.Verdict], *, as_json: boo
             say(f"warning: {spare_name(number)} is missing, so backup {number} has one manifest")
 
 
-def prune(directory: str, *, keep: int, since: AtTime | None, dry_run: bool) -> None:
+def prune(directory: str, *, keep: int, since: AtTime | None, dry_run: bool, yes: bool) -> None:
     """Remove old backups, and name them."""
     store = open_backups(directory)
     since_ms, period_ms = since or (None, None)
     pruner = maintenance.Pruner(store, keep=keep, period_ms=period_ms)
-    if dry_run:
-        removed = pruner.prunable(since_ms)
-    else:
+    removed = pruner.prunable(since_ms)
+    if not dry_run:
+        of_all = (
+            f"{len(removed):,} of {counted(len(store.numbers()), 'backup')} in {store.location}"
+        )
+        stakes = [f"this permanently removes {of_all}: {named(removed)}"] if removed else []
+        confirm_stakes(stakes, "Remove them?", yes=yes)
         with private_files(), Progress("verified") as progress:
             removed = pruner.prune_once(since_ms, progress.advance)
     print(f"{'Would remove' if dry_run else 'Removed'} {_backups(removed)}.")

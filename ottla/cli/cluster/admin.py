@@ -8,18 +8,16 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.confirmation import confirm, warn
+from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
-from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.stakes.settings import Values, changes_of, of_settings
 from ottla.client.admin.values import ClusterDescription, PartitionDescription, ReportedLog
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import (
-    ConfigChange,
     ConfigEntry,
-    ConfigOperation,
     ConfigResource,
     ConfigSource,
     QuorumDescription,
@@ -320,35 +318,14 @@ def list_configs(
     )
 
 
-def set_configs(
-    connection: Connection, broker_id: int | None, configs: Mapping[str, str], *, yes: bool
+def alter_configs(
+    connection: Connection, broker_id: int | None, values: Values, *, yes: bool
 ) -> None:
     """Change settings of one broker, or the defaults of all brokers."""
-    if (policy := configs.get(consequences.DEFAULT_POLICY)) is not None:
-        warnings = with_admin(
-            connection, lambda admin: consequences.of_default_policy(admin, policy)
-        )
-        warn(warnings, yes=yes)
-    _alter(connection, broker_id, [ConfigChange(key, value) for key, value in configs.items()])
-
-
-def unset_configs(
-    connection: Connection, broker_id: int | None, keys: Sequence[str], *, yes: bool
-) -> None:
-    """Take changes back."""
-    if consequences.DEFAULT_POLICY in keys:
-        resource = _resource(broker_id)
-        warnings = with_admin(
-            connection, lambda admin: consequences.of_reverting_default_policy(admin, resource)
-        )
-        warn(warnings, yes=yes)
-    deletions = [ConfigChange(key, operation=ConfigOperation.DELETE) for key in keys]
-    _alter(connection, broker_id, deletions)
-
-
-def _alter(connection: Connection, broker_id: int | None, changes: Sequence[ConfigChange]) -> None:
     resource = _resource(broker_id)
-    with_admin(connection, lambda admin: admin.alter_configs({resource: changes}))
+    stakes = with_admin(connection, lambda admin: of_settings(admin, resource, values))
+    confirm_stakes(stakes, f"Change the settings of {resource}?", yes=yes)
+    with_admin(connection, lambda admin: admin.alter_configs({resource: changes_of(values)}))
     print(f"altered settings of {resource}")
 
 

@@ -370,10 +370,13 @@ def list_configs(
 def set_configs(
     texts: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection
 ) -> None:
-    """Change settings. If one is rejected, none is changed."""
+    """Change settings. If one is rejected, none is changed.
+
+    The command asks first if a change deletes records or ends a guarantee.
+    """
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
-    cluster_admin.set_configs(connection, broker_id, parse_settings(texts), yes=yes)
+    cluster_admin.alter_configs(connection, broker_id, parse_settings(texts), yes=yes)
 
 
 @config.command(name="unset")
@@ -387,4 +390,4 @@ def unset_configs(
     """Revert settings to the values that the brokers started with."""
     from ottla.cli.cluster import admin as cluster_admin  # noqa: PLC0415 -- brings gRPC along
 
-    cluster_admin.unset_configs(connection, broker_id, keys, yes=yes)
+    cluster_admin.alter_configs(connection, broker_id, dict.fromkeys(keys), yes=yes)

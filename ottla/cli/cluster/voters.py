@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.cluster.admin import leaders_quorum
-from ottla.cli.confirmation import warn
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.output import print_json, print_table, say
 from ottla.model.administration import QuorumNode
@@ -36,7 +36,7 @@ def set_voters(connection: Connection, broker_ids: Collection[int], *, yes: bool
     before = {node.broker_id for node in with_admin(connection, leaders_quorum).nodes}
     wanted = set(broker_ids)
     if wanted != before:
-        warn(_warnings(before, wanted), yes=yes)
+        confirm_stakes(_warnings(before, wanted), "Change the voters?", yes=yes)
     if min(len(before), len(wanted)) == 1 and len(before | wanted) > 1 and len(wanted) != _PAIR:
         say("for a moment there will be two voters; if either fails then, there is no controller")
     steps: list[list[int]] = []

@@ -68,14 +68,15 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
     callback=lambda _context, _parameter, texts: parse_settings(texts),
     help="Setting of the group, e.g. resume.at.log.start=false; can be repeated.",
 )
+@yes_option
 @connection_options
-def alter(name: str, *, configs: Mapping[str, str], connection: Connection) -> None:
+def alter(name: str, *, configs: Mapping[str, str], yes: bool, connection: Connection) -> None:
     """Change the settings of a group, which need not exist yet."""
     if not configs:
         raise click.UsageError("specify a setting with --config")
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
-    group_work.alter(connection, name, configs)
+    group_work.alter(connection, name, configs, yes=yes)
 
 
 @group.command
@@ -160,12 +161,13 @@ def reset_offsets(
 @group.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
 @click.option("--if-exists", is_flag=True, help="Do not fail if a group does not exist.")
+@yes_option
 @connection_options
-def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> None:
-    """Delete empty groups and their committed offsets."""
+def delete(names: Sequence[str], *, if_exists: bool, yes: bool, connection: Connection) -> None:
+    """Delete groups without members, after confirmation if they have offsets."""
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
-    group_work.delete(connection, names, if_exists=if_exists)
+    group_work.delete(connection, names, if_exists=if_exists, yes=yes)
 
 
 @group.command
@@ -178,16 +180,17 @@ def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> 
     metavar="TOPIC",
     help="Topic whose offsets to delete; can be repeated.",
 )
+@yes_option
 @connection_options
-def delete_offsets(name: str, *, topics: Sequence[str], connection: Connection) -> None:
-    """Delete a group's offsets for topics it no longer reads.
+def delete_offsets(name: str, *, topics: Sequence[str], yes: bool, connection: Connection) -> None:
+    """Delete a group's offsets for topics it no longer reads, after confirmation.
 
     The group's lag then no longer includes those topics. The group can keep running, but no member
     may subscribe to them.
     """
     from ottla.cli.group import run as group_work  # noqa: PLC0415 -- brings gRPC along
 
-    group_work.delete_offsets(connection, name, topics)
+    group_work.delete_offsets(connection, name, topics, yes=yes)
 
 
 @group.command

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import asdict
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
@@ -16,12 +17,14 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.lags import COORDINATOR_TIMEOUT_S, GroupLag, lags_of_groups
 from ottla.client.admin.resets import static_member_advice
+from ottla.client.admin.stakes.deletions import of_deleting_offsets, of_deleting_share_group
+from ottla.client.admin.stakes.settings import changes_of, of_settings
 from ottla.client.errors import PartialFailureError
-from ottla.model.administration import ConfigChange, ConfigResource
-from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import missed_text
-from ottla.model.wording import counted, plural
+from ottla.model.wording import counted, named, plural
 
 
 def list_(
@@ -73,43 +76,66 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
             )
 
 
-def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None:
+def alter(connection: Connection, name: str, configs: Mapping[str, str], *, yes: bool) -> None:
     """Change the settings of a group."""
-    changes = {ConfigResource.group(name): [ConfigChange(*each) for each in configs.items()]}
-    with_admin(connection, lambda admin: admin.alter_configs(changes))
+    resource = ConfigResource.group(name)
+    stakes = with_admin(connection, lambda admin: of_settings(admin, resource, configs))
+    confirm_stakes(stakes, f"Alter group {name}?", yes=yes)
+    with_admin(connection, lambda admin: admin.alter_configs({resource: changes_of(configs)}))
     print(f"altered group {name}")
 
 
-def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> None:
-    """Delete groups; those before one that cannot be deleted stay deleted."""
+def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes: bool) -> None:
+    """Confirm the loss of the groups' offsets, and delete the groups."""
+
+    async def check(admin: Admin) -> dict[str, list[str]]:
+        stakes = {}
+        for name in dict.fromkeys(names):
+            with _unless_missing(name, if_exists=if_exists):
+                stakes[name] = await _stakes_of_deleting(admin, name)
+        return stakes
 
     async def call(admin: Admin) -> None:
-        for name in names:
-            try:
+        for name in stakes:
+            with _unless_missing(name, if_exists=if_exists):
                 await admin.delete_group(name)
-            except GroupIdNotFoundError:
-                if not if_exists:
-                    raise
-                say(f"group {name} does not exist")
-            except NonEmptyGroupError:
-                members = (await admin.describe_group(name)).members
-                raise CommandError(
-                    f"group {name} has {counted(len(members), 'active member')}; stop "
-                    f"{plural(len(members), 'it', 'them')} before deleting the group"
-                    f"{static_member_advice(name, members)}"
-                ) from None
-            else:
                 print(f"deleted group {name}")
 
+    stakes = with_admin(connection, check)
+    question = f"Delete {plural(len(stakes), 'group')} {named(list(stakes))}?"
+    confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
     with_admin(connection, call)
 
 
-def delete_offsets(connection: Connection, name: str, topics: Sequence[str]) -> None:
-    """Delete a group's committed offsets for some topics."""
+@contextmanager
+def _unless_missing(name: str, *, if_exists: bool) -> Iterator[None]:
+    try:
+        yield
+    except GroupIdNotFoundError:
+        if not if_exists:
+            raise
+        say(f"group {name} does not exist")
 
-    async def call(admin: Admin) -> None:
+
+async def _stakes_of_deleting(admin: Admin, name: str) -> list[str]:
+    group = await admin.describe_group(name)
+    if members := group.members:
+        raise CommandError(
+            f"group {name} has {counted(len(members), 'active member')}; stop "
+            f"{plural(len(members), 'it', 'them')} before deleting the group"
+            f"{static_member_advice(name, members)}"
+        )
+    if group.type == "share":
+        return await of_deleting_share_group(admin, name)
+    return await of_deleting_offsets(admin, name)
+
+
+def delete_offsets(connection: Connection, name: str, topics: Sequence[str], *, yes: bool) -> None:
+    """Confirm the loss of a group's committed offsets for some topics, and delete them."""
+    committed: dict[str, list[TopicPartition]] = defaultdict(list)
+
+    async def check(admin: Admin) -> list[str]:
         await admin.describe_group(name)  # fails if the group does not exist
-        committed: dict[str, list[TopicPartition]] = defaultdict(list)
         for partition in await admin.group_offsets(name):
             committed[partition.topic].append(partition)
         if missing := [topic for topic in topics if topic not in committed]:
@@ -117,10 +143,14 @@ def delete_offsets(connection: Connection, name: str, topics: Sequence[str]) -> 
                 f"group {name} has no committed offsets for topic {missing[0]} (nothing was "
                 f"deleted); its topics are: {', '.join(sorted(committed)) or 'none'}"
             )
+        return await of_deleting_offsets(admin, name, topics)
+
+    async def call(admin: Admin) -> None:
         for topic in dict.fromkeys(topics):
             await _delete_offsets_of_topic(admin, name, committed[topic])
             print(f"deleted {counted(len(committed[topic]), 'offset')} of group {name} for {topic}")
 
+    confirm_stakes(with_admin(connection, check), "Delete these offsets?", yes=yes)
     with_admin(connection, call)
 
 

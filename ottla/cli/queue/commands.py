@@ -114,16 +114,22 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 @click.argument("name")
 @max_size_option
 @_config_option
+@yes_option
 @connection_options
 def alter(
-    name: str, *, size_limit: Mapping[str, str], configs: Mapping[str, str], connection: Connection
+    name: str,
+    *,
+    size_limit: Mapping[str, str],
+    configs: Mapping[str, str],
+    yes: bool,
+    connection: Connection,
 ) -> None:
     """Change a queue's size limit, or the settings of its group."""
     if not (configs := {**configs, **size_limit}):
         raise click.UsageError("specify a setting with --config or --max-size")
     from ottla.cli.queue import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.alter(connection, name, configs)
+    work.alter(connection, name, configs, yes=yes)
 
 
 @queue.command
@@ -283,16 +289,19 @@ def job(
 @queue.command
 @click.argument("name")
 @click.argument("ids", metavar="ID...", nargs=-1, required=True)
+@yes_option
 @json_option
 @connection_options
-def cancel(name: str, ids: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Cancel waiting, retrying or scheduled jobs.
+def cancel(
+    name: str, ids: Sequence[str], *, yes: bool, as_json: bool, connection: Connection
+) -> None:
+    """Cancel waiting, retrying or scheduled jobs, after confirmation.
 
     The exit status is 1 if any of them is already due, running or finished.
     """
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.change(connection, name, ids, cancels=True, as_json=as_json)
+    work.cancel(connection, name, ids, yes=yes, as_json=as_json)
 
 
 @queue.command

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.confirmation import confirm
+from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, printable, say
@@ -18,6 +18,8 @@ from ottla.cli.records.decoding import Decoding
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
 from ottla.client.admin.queue_state import purge_summary
+from ottla.client.admin.stakes.deletions import of_cancelling
+from ottla.client.admin.stakes.group_settings import has_jobs
 from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord, has_frames
 from ottla.model.wording import counted, duration
 
@@ -122,6 +124,15 @@ def show(
         print("", *map(printable, job.error.split("\n")), sep="\n")
 
 
+def cancel(
+    connection: Connection, name: str, ids: Sequence[str], *, yes: bool, as_json: bool
+) -> None:
+    """Ask, and cancel jobs."""
+    stakes = with_admin(connection, lambda to: of_cancelling(to, name, list(dict.fromkeys(ids))))
+    confirm_stakes(stakes, "Cancel them?", yes=yes)
+    change(connection, name, ids, cancels=True, as_json=as_json)
+
+
 def change(
     connection: Connection, name: str, ids: Sequence[str], *, cancels: bool, as_json: bool
 ) -> None:
@@ -143,8 +154,10 @@ def change(
 
 def purge(connection: Connection, name: str, *, yes: bool, as_json: bool) -> None:
     """Show what would be lost, ask, and purge a queue."""
-    say(purge_summary(with_admin(connection, lambda admin: admin.describe_queue(name))))
-    confirm(f"Purge queue {name}?", yes=yes)
+    queue = with_admin(connection, lambda admin: admin.describe_queue(name))
+    if has_jobs(queue):
+        say(purge_summary(queue))
+        confirm(f"Purge queue {name}?", yes=yes)
     count = with_admin(connection, lambda admin: admin.purge_queue(name))
     if as_json:
         print_json({"queue": name, "purged": count})

@@ -9,7 +9,7 @@ from dataclasses import asdict
 from typing import Final
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.confirmation import confirm, warn
+from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, printable, say
@@ -67,14 +67,14 @@ def list_(
 def resend(
     connection: Connection, name: str, ids: Sequence[str] | None, *, yes: bool, as_json: bool
 ) -> None:
-    """Warn about other readers, and resend dead letters."""
+    """Ask if other groups would get them too, and resend dead letters."""
 
     async def warnings(admin: Admin) -> list[str]:
         if not await _pending(admin, name, ids):
             return []
         return await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
 
-    warn(with_admin(connection, warnings), yes=yes)
+    confirm_stakes(with_admin(connection, warnings), "Resend the dead letters?", yes=yes)
     done = with_admin(connection, lambda admin: admin.resend_dead_letters(name, ids))
     _report(name, "resent", done, as_json=as_json)
 

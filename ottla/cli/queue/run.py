@@ -9,7 +9,7 @@ from dataclasses import asdict
 from typing import Final
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
-from ottla.cli.confirmation import confirm
+from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.group import reset_offsets
@@ -18,16 +18,17 @@ from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import is_group_setting
-from ottla.client.admin.queue_readers import other_readers
 from ottla.client.admin.queue_retention import retention_warning
 from ottla.client.admin.queue_state import QueueDescription, scheduled_count
 from ottla.client.admin.resets import ResetPlan, plan_queue_reset
 from ottla.client.admin.size_limits import TopicUsage, find_usages
+from ottla.client.admin.stakes.deletions import of_deleting_queue
+from ottla.client.admin.stakes.settings import changes_of, of_settings
 from ottla.config.topic_settings import MAX_TOPIC_BYTES
-from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.administration import ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.queues import KEEP_UNFINISHED
-from ottla.model.wording import counted, duration, named, plural
+from ottla.model.wording import counted, duration, named
 
 COLUMNS: Final = ("queue", "waiting", "locked", "retrying", "dead", "oldest_seconds", "members")
 PARTITION_COLUMNS: Final = ("topic", "partition", "start", "waiting", "locked", "retrying")
@@ -119,25 +120,25 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
             say(f"warning: queue {queue.name} is full, and rejects new jobs")
 
 
-def alter(connection: Connection, name: str, configs: Mapping[str, str]) -> None:
+def alter(connection: Connection, name: str, configs: Mapping[str, str], *, yes: bool) -> None:
     """Change a queue's size limit, or settings of its group."""
-    changes: dict[ConfigResource, list[ConfigChange]] = {}
+    values: dict[ConfigResource, dict[str, str]] = {}
     for key, value in configs.items():
         owner = ConfigResource.group(name) if is_group_setting(key) else ConfigResource.topic(name)
-        changes.setdefault(owner, []).append(ConfigChange(key, value))
+        values.setdefault(owner, {})[key] = value
         if not is_group_setting(key) and key != MAX_TOPIC_BYTES:
             raise CommandError(
                 f"{key} is not a setting of a share group; those begin with 'share.' or "
                 "'errors.deadletterqueue.', and topic settings belong to the topic"
             )
 
-    async def call(admin: Admin) -> None:
+    async def check(admin: Admin) -> list[str]:
         await admin.describe_queue(name)  # fails if the queue does not exist
-        if len(changes) > 1:
-            await admin.alter_configs(changes, validate_only=True)
-        await admin.alter_configs(changes)
+        return [each for owner in values for each in await of_settings(admin, owner, values[owner])]
 
-    with_admin(connection, call)
+    confirm_stakes(with_admin(connection, check), f"Alter queue {name}?", yes=yes)
+    changes = {owner: changes_of(its) for owner, its in values.items()}
+    with_admin(connection, lambda admin: admin.alter_configs(changes))
     print(f"altered queue {name}")
 
 
@@ -193,34 +194,16 @@ def delete(
 
     async def losses(admin: Admin) -> list[str] | None:
         try:
-            queue = await admin.describe_queue(name)
+            return await of_deleting_queue(admin, name, keep_topic=keep_topic)
         except GroupIdNotFoundError:
             if not if_exists:
                 raise
             return None
-        queue_state.check_no_members(name, queue.members, "deleting")
-        own = await queue_state.own_topics(admin, name)
-        lines = [f"queue {name} has {counted(queue.unfinished, 'unfinished record')}"]
-        if queue.scheduled != 0:
-            fate = "lost" if name in own and not keep_topic else f"delivered to topic {name}"
-            lines.append(f"{_scheduled_text(queue.scheduled)} will be {fate}")
-        if queue.dead_letter_topic in own:
-            lost = "all dead letters" if queue.dead is None else counted(queue.dead, "dead letter")
-            lines.append(f"topic {queue.dead_letter_topic} will be deleted, with {lost}")
-        if name in own and not keep_topic:
-            lines.append(f"topic {name} will be deleted, with all its records")
-            if readers := await other_readers(admin, name, [name]):
-                lines.append(
-                    f"warning: {plural(len(readers), 'group')} {named(readers)} also "
-                    f"{plural(len(readers), 'reads', 'read')} that topic; --keep-topic keeps it"
-                )
-        return lines
 
     if (lines := with_admin(connection, losses)) is None:
         say(f"queue {name} does not exist")
         return
-    say("\n".join(lines))
-    confirm(f"Delete queue {name}?", yes=yes)
+    confirm_stakes(lines, f"Delete queue {name}?", yes=yes)
     with_admin(connection, lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
     print(f"deleted queue {name}")
 

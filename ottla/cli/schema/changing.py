@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 import click
 
 from ottla.cli.client_loop import run_client
-from ottla.cli.confirmation import confirm
+from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.cli.schema.files import InvalidSchemaFileError, SchemaFile
@@ -21,10 +21,10 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.listing import version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.registry import Code
-from ottla.model.wording import counted
+from ottla.model.wording import counted, named
 from ottla.schemas.checks import added_logical_types
 from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
-from ottla.schemas.model import Reference, Schema, SchemaType, check_size
+from ottla.schemas.model import CompatibilityLevel, Reference, Schema, SchemaType, check_size
 
 
 class IncompatibleSchemaFileError(CommandError):
@@ -209,6 +209,35 @@ def _to_delete(
     if number not in numbers:
         raise CommandError(f"subject {subject!r} has no version {version}")
     return number, f"version {number} of subject {subject!r}", number in live
+
+
+def confirm_compatibility(
+    registry: SchemaRegistry, subject: str | None, value: str | None, *, yes: bool
+) -> None:
+    """Ask before existing schemas lose a check of their successors. ``None`` resets the level."""
+
+    async def stakes() -> list[str]:
+        inherited, default = await registry.compatibility(None), CompatibilityLevel.BACKWARD
+        before = await registry.compatibility(subject) or inherited or default
+        after = CompatibilityLevel(value or (subject and inherited) or default)
+        if _checks(before) <= _checks(after):
+            return []
+        names = [
+            it for it in await registry.subjects(prefix=subject or "") if subject in (None, it)
+        ]
+        stake = (
+            f"with {after} instead of {before}, {counted(len(names), 'subject')} ({named(names)}) "
+            "may get versions that are rejected now, and readers may fail on their records"
+        )
+        return [printable(stake)] if names else []
+
+    confirm_stakes(run_client(stakes()), "Change the compatibility level?", yes=yes)
+
+
+def _checks(level: CompatibilityLevel) -> set[str]:
+    is_transitive = level.endswith("_TRANSITIVE")
+    checks = {"backward": level.is_backward, "forward": level.is_forward, "all": is_transitive}
+    return {name for name, is_made in checks.items() if is_made}
 
 
 def setting(

@@ -310,6 +310,7 @@ def _setting_command(name: str, values: Sequence[str], help_text: str) -> None:
         help=f"One of {', '.join(values)}.",
     )
     @click.option("--reset", is_flag=True, help="Restore the inherited or default value.")
+    @yes_option
     @json_option
     @_registry_options
     def command(
@@ -318,12 +319,15 @@ def _setting_command(name: str, values: Sequence[str], help_text: str) -> None:
         subject: str | None,
         value: str | None,
         reset: bool,
+        yes: bool,
         as_json: bool,
     ) -> None:
         from ottla.cli.schema import changing  # noqa: PLC0415 -- brings gRPC along
 
         if value and reset:
             raise click.UsageError("specify either --set or --reset")
+        if name == "compatibility" and (value or reset):
+            changing.confirm_compatibility(registry, subject, value, yes=yes)
         changing.setting(registry, name, subject, value=value, reset=reset, as_json=as_json)
 
 

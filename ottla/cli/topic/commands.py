@@ -108,6 +108,7 @@ def create(
 )
 @click.option("--skip-invalid", is_flag=True, help="Omit records whose keys TARGET would reject.")
 @click.option("--append", is_flag=True, help="Copy although TARGET already has other records.")
+@yes_option
 @connection_options
 def copy(
     source: str,
@@ -121,12 +122,14 @@ def copy(
     partitioner: str | None,
     skip_invalid: bool,
     append: bool,
+    yes: bool,
     connection: Connection,
 ) -> None:
     """Copy the committed records of SOURCE to TARGET, which is created if necessary.
 
     Keys, values, tombstones, headers, timestamps and the order of each key are kept; offsets are
-    not. A new TARGET gets the retention, compaction and record size of SOURCE.
+    not. A new TARGET gets the retention, compaction and record size of SOURCE, without a
+    limit that would delete the copies. If an existing TARGET has such a limit, the command fails.
 
     Repeat the command to continue after an interruption, or to add the records that SOURCE has
     received since. It copies none twice. Its progress expires like the offsets of a consumer group.
@@ -154,6 +157,7 @@ def copy(
             partitioner=partitioner,
             appends=append,
             skips_invalid=skip_invalid,
+            yes=yes,
         ),
     )
 
@@ -227,9 +231,8 @@ def alter(
 ) -> None:
     """Change a topic's partitions, replicas or settings.
 
-    If one change is rejected, none is made. A new cleanup.policy deletes records, and more
-    partitions separate the old and new values of keys in a compacted topic: for those changes the
-    command prints a warning and, at a terminal, asks first.
+    If one change is rejected, none is made. The command asks first if a change deletes records or
+    ends a guarantee, such as the order of each key's records.
     """
     configs = {**configs, **size_limit}
     if not (partitions or replication_factor or configs or deleted_configs):
@@ -277,6 +280,7 @@ def alter(
 @click.option(
     "--no-wait", is_flag=True, help="Exit without waiting for the reassignment to finish."
 )
+@yes_option
 @json_option
 @connection_options
 def reassign(
@@ -286,6 +290,7 @@ def reassign(
     replicas: Sequence[int],
     cancel: bool,
     no_wait: bool,
+    yes: bool,
     as_json: bool,
     connection: Connection,
 ) -> None:
@@ -303,7 +308,7 @@ def reassign(
         topic_moving.cancel(connection, name, partitions, as_json=as_json)
     else:
         topic_moving.reassign(
-            connection, name, partitions, replicas, wait=not no_wait, as_json=as_json
+            connection, name, partitions, replicas, wait=not no_wait, yes=yes, as_json=as_json
         )
 
 
@@ -334,9 +339,10 @@ def empty(
 @topic.command
 @click.argument("names", metavar="NAME...", nargs=-1, required=True)
 @click.option("--if-exists", is_flag=True, help="Do not fail if a topic does not exist.")
+@yes_option
 @connection_options
-def delete(names: Sequence[str], *, if_exists: bool, connection: Connection) -> None:
-    """Delete topics and their records, without confirmation."""
+def delete(names: Sequence[str], *, if_exists: bool, yes: bool, connection: Connection) -> None:
+    """Delete topics, after confirmation if they have records."""
     from ottla.cli.topic import run as topic_work  # noqa: PLC0415 -- brings gRPC along
 
-    topic_work.delete(connection, names, if_exists=if_exists)
+    topic_work.delete(connection, names, if_exists=if_exists, yes=yes)

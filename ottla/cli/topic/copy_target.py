@@ -42,6 +42,7 @@ class Target(Struct, frozen=True):
 
     topic: TopicDescription
     settings: Mapping[str, str]
+    is_new: bool
 
     @property
     def needs_keys(self) -> bool:
@@ -51,10 +52,12 @@ class Target(Struct, frozen=True):
 
 async def open_target(admin: Admin, source: TopicDescription, wanted: WantedTarget) -> Target:
     """Return the target, which is created if it does not exist."""
+    is_new = False
     try:
         await admin.describe_topics([wanted.name])
     except UnknownTopicOrPartitionError:
         await _create(admin, source, wanted)
+        is_new = True
     (topic,) = await admin.describe_topics([wanted.name])
     settings = {each.key: each.value for each in await _settings(admin, wanted.name)}
     differences = [
@@ -69,7 +72,7 @@ async def open_target(admin: Admin, source: TopicDescription, wanted: WantedTarg
             f"topic {wanted.name} exists with {differences[0]}; specify a new topic, or omit that "
             "option"
         )
-    return Target(topic, settings)
+    return Target(topic, settings, is_new)
 
 
 async def _create(admin: Admin, source: TopicDescription, wanted: WantedTarget) -> None:

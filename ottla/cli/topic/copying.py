@@ -8,6 +8,7 @@ transactional id are named after the target's id, so a later run fences an earli
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from typing import Final
@@ -15,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
@@ -22,8 +24,10 @@ from ottla.cli.records.key_placement import uses_crc32
 from ottla.cli.status_line import Progress
 from ottla.cli.topic.copy_target import Target, WantedTarget, open_target
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.importing import Import
 from ottla.client.admin.in_time_order import in_time_order
 from ottla.client.admin.logs import Logs
+from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
 from ottla.client.partitioners import Partitioner, crc32_partitioner
 from ottla.client.producer.producer import Producer
@@ -50,6 +54,7 @@ class Copy(Struct, frozen=True, kw_only=True):
     partitioner: str | None
     appends: bool
     skips_invalid: bool
+    yes: bool
 
 
 def copy(connection: Connection, wanted: Copy) -> None:
@@ -69,7 +74,7 @@ def copy(connection: Connection, wanted: Copy) -> None:
             allow_auto_create_topics=False,
             **connection.options(),
         ) as producer:
-            await _Run(wanted, target, producer, group=name).run(admin)
+            await _Run(wanted, target, admin, producer, group=name).run(source)
 
     with_admin(connection, call)
 
@@ -96,8 +101,20 @@ async def _partitioner(
     return None
 
 
+def _size_of(source: TopicDescription, ranges: Mapping[TopicPartition, range]) -> int:
+    """Estimate the size of some offsets."""
+    return sum(
+        max(each.size_bytes, each.archive.archived_bytes if each.archive else 0)
+        * len(ranges[TopicPartition(source.name, each.partition)])
+        // max(1, each.high_watermark - each.log_start_offset)
+        for each in source.partitions
+    )
+
+
 class _Run:
-    def __init__(self, wanted: Copy, target: Target, producer: Producer, *, group: str) -> None:
+    def __init__(
+        self, wanted: Copy, target: Target, admin: Admin, producer: Producer, *, group: str
+    ) -> None:
         """``producer`` has been started, which has ended the transaction of an earlier run."""
         self._wanted = wanted
         self._target = target
@@ -108,9 +125,16 @@ class _Run:
         self._is_indexed = has_key_index(target.settings)
         self._progress = Progress("copying")
         self._skipped = 0
+        self._admin = admin
+        self._import = Import(
+            self._name, target.settings, is_new=target.is_new, specified=wanted.target.configs
+        )
 
-    async def run(self, admin: Admin) -> None:
+    async def run(self, source: TopicDescription) -> None:
+        admin = self._admin
         ranges = await self._uncopied(admin)
+        (source,) = await with_sizes(admin, [source])
+        await self._keep(size_bytes=_size_of(source, ranges))
         if self._target.settings.get("message.timestamp.type") == "LogAppendTime":
             say(f"note: topic {self._name} has LogAppendTime, so the copies get new timestamps")
         try:
@@ -141,12 +165,23 @@ class _Run:
                 f"stored, or it has expired; specify a new topic, or --append to add all "
                 f"records of {source}"
             )
+        gaps = []
         for partition, (offset, *_) in copied.items():
             kept = ranges[partition]
             if offset < kept.start:
-                say(f"warning: {partition} lost offsets {offset} to {kept.start - 1} before a copy")
+                gaps.append(f"{partition} lost offsets {offset} to {kept.start - 1} before a copy")
             ranges[partition] = range(start := max(offset, kept.start), max(start, kept.stop))
+        confirm_stakes(gaps, "Copy the remaining records?", yes=self._wanted.yes)
         return ranges
+
+    async def _keep(self, *, oldest_ms: int | None = None, size_bytes: int = 0) -> None:
+        """Raise unless the target keeps such records."""
+        limits = self._import.exceeded_limits(
+            now_ms=time.time_ns() // 1_000_000,
+            oldest_ms=oldest_ms,
+            partition_bytes=size_bytes // len(self._target.topic.partitions),
+        )
+        await self._import.lift(self._admin, limits, say)
 
     async def _copy(self, admin: Admin, ranges: Mapping[TopicPartition, range]) -> None:
         records: list[tuple[int, Record]] = []
@@ -184,6 +219,8 @@ class _Run:
         self, records: Sequence[tuple[int, Record]], offsets: Mapping[TopicPartition, int]
     ) -> None:
         producer, count, size_bytes = self._producer, len(self._target.topic.partitions), 0
+        times_ms = (record.timestamp_ms for _, record in records if record.timestamp_ms >= 0)
+        await self._keep(oldest_ms=min(times_ms, default=None))
         async with producer.transaction():
             for number, (_, timestamp_ms, key, value, headers) in records:
                 size_bytes += len(key or b"") + len(value or b"")

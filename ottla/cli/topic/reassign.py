@@ -11,15 +11,18 @@ from ottla.cli.cluster.reassignment_output import summary
 from ottla.cli.cluster.reassignment_run import cancel_all, carry_out, make_plan, wait_for
 from ottla.cli.cluster.reassignment_run import reassign as begin_moves
 from ottla.cli.cluster.rebalance import report, report_cancelled
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.stakes.topic_records import stakes_of
+from ottla.client.admin.stakes.topic_risks import Risk
 from ottla.controller.move_watch import down_brokers, moves_in_progress
 from ottla.model.administration import PlannedMove
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas, removed_replicas
+from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas
 from ottla.model.wording import counted
 
 
@@ -30,11 +33,12 @@ def reassign(
     replicas: Sequence[int],
     *,
     wait: bool,
+    yes: bool,
     as_json: bool,
 ) -> None:
     """Move partitions to brokers, and ``wait`` until they are there."""
 
-    async def begin(admin: Admin) -> tuple[list[PlannedMove], dict[str, OttlaError]]:
+    async def plan(admin: Admin) -> tuple[list[PlannedMove], list[str]]:
         await admin.describe_topics([topic])  # raises if it does not exist
         image = await look_at(admin)
         moves = []
@@ -52,9 +56,11 @@ def reassign(
             )
         if down:
             say(f"warning: {down}; the reassignment finishes only once it is back")
-        return moves, await begin_moves(admin, moves)
+        return moves, await stakes_of_moves(admin, topic, moves)
 
-    moves, errors = with_admin(connection, begin)
+    moves, stakes = with_admin(connection, plan)
+    confirm_stakes(stakes, f"Reassign topic {topic}?", yes=yes)
+    errors = with_admin(connection, lambda admin: begin_moves(admin, moves))
     begun = [move for move in moves if str(move.topic_partition) not in errors]
     if errors and not begun:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))
@@ -95,14 +101,15 @@ async def plan_replication_factor(admin: Admin, topic: str, replication_factor: 
     )
 
 
-def warnings_of(plan: Plan) -> list[str]:
-    """Return a warning if a change of the replication factor deletes replicas."""
-    deleted = sum(len(removed_replicas(move)) for move in plan.moves)
-    warning = (
-        f"{counted(deleted, 'replica')} of topic {plan.goal.topic} will be deleted, so it "
-        "tolerates the loss of fewer brokers"
+async def stakes_of_moves(admin: Admin, topic: str, moves: Sequence[PlannedMove]) -> list[str]:
+    """Return the stakes of moves that leave partitions with fewer replicas."""
+    if not (deleted := sum(max(0, len(it.replicas_before) - len(it.replicas)) for it in moves)):
+        return []
+    risk = Risk(
+        f"{counted(deleted, 'replica')} will be deleted, so {{}} will tolerate the loss of fewer "
+        "brokers"
     )
-    return [warning] if deleted else []
+    return await stakes_of(admin, {risk: await admin.describe_topics([topic])})
 
 
 async def change_replication_factor(admin: Admin, topic: str, replication_factor: int) -> None:

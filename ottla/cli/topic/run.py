@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
 from ottla.cli.admin_call import with_admin
-from ottla.cli.confirmation import warn
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
-from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.copies import copy_health_of
@@ -20,20 +20,22 @@ from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.size_limits import percent_used, usage_of
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
+from ottla.client.admin.stakes.deletions import of_deleting_topic
+from ottla.client.admin.stakes.partitions import of_more_partitions
+from ottla.client.admin.stakes.settings import changes_of, check_min_insync, of_settings
+from ottla.client.admin.stakes.topic_risks import MIN_INSYNC
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
 from ottla.config.topic_settings import MIRROR_SOURCE_ID
 from ottla.model.administration import (
     ArchiveStatus,
     CompactionProgress,
-    ConfigChange,
     ConfigEntry,
-    ConfigOperation,
     ConfigResource,
     ConfigSource,
 )
 from ottla.model.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
-from ottla.model.wording import counted, named
+from ottla.model.wording import counted, named, plural
 
 Described: TypeAlias = tuple[TopicDescription, list[ConfigEntry]]
 Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
@@ -62,6 +64,9 @@ def create(
         for name in dict.fromkeys(names):
             wanted = NewTopic(name, partitions, replication_factor, configs)
             try:
+                if MIN_INSYNC in configs:
+                    (planned,) = await admin.create_topics([wanted], validate_only=True)
+                    check_min_insync(configs, planned.replication_factor, f"topic {name}")
                 created.extend(await admin.create_topics([wanted]))
             except TopicAlreadyExistsError:
                 if not if_not_exists:
@@ -184,31 +189,29 @@ def alter(
     deleted_configs: Sequence[str],
     yes: bool,
 ) -> None:
-    """Validate all changes, warn about their consequences, then apply them."""
+    """Validate all changes, confirm what they would delete or end, then apply them."""
     from ottla.cli.topic import reassign  # noqa: PLC0415 -- brings the planner along
 
-    changes = [ConfigChange(key, value) for key, value in configs.items()]
-    changes += [ConfigChange(key, operation=ConfigOperation.DELETE) for key in deleted_configs]
-
-    async def apply(admin: Admin, *, validate_only: bool = False) -> None:
-        if partitions is not None:
-            await admin.create_partitions({name: partitions}, validate_only=validate_only)
-        if changes:
-            await admin.alter_configs(
-                {ConfigResource.topic(name): changes}, validate_only=validate_only
-            )
+    resource, values = ConfigResource.topic(name), {**configs, **dict.fromkeys(deleted_configs)}
 
     async def check(admin: Admin) -> list[str]:
-        await apply(admin, validate_only=True)
-        warnings = await consequences.of_altering(
-            admin, name, partitions=partitions, configs=configs, deleted_configs=deleted_configs
-        )
+        stakes = []
+        if partitions is not None:
+            stakes += await of_more_partitions(admin, name, partitions)
+        if values:
+            stakes += await of_settings(admin, resource, values, replicas=replication_factor)
         if replication_factor is not None:
             plan = await reassign.plan_replication_factor(admin, name, replication_factor)
-            warnings += reassign.warnings_of(plan)
-        return warnings
+            stakes += await reassign.stakes_of_moves(admin, name, plan.moves)
+        return stakes
 
-    warn(with_admin(connection, check), yes=yes)
+    async def apply(admin: Admin) -> None:
+        if partitions is not None:
+            await admin.create_partitions({name: partitions})
+        if values:
+            await admin.alter_configs({resource: changes_of(values)})
+
+    confirm_stakes(with_admin(connection, check), f"Alter topic {name}?", yes=yes)
     with_admin(connection, apply)
     if (factor := replication_factor) is not None:
         with_admin(
@@ -221,22 +224,37 @@ def alter(
         say(f"Warning: {text}.")
 
 
-def delete(connection: Connection, names: Sequence[str], *, if_exists: bool) -> None:
-    """Delete topics."""
+def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes: bool) -> None:
+    """Confirm the loss of the topics' records, and delete the topics."""
+
+    async def check(admin: Admin) -> dict[str, list[str]]:
+        stakes = {}
+        for name in dict.fromkeys(names):
+            with _unless_missing(name, if_exists=if_exists):
+                stakes[name] = await of_deleting_topic(admin, name)
+        return stakes
 
     async def call(admin: Admin) -> None:
-        for name in names:
-            try:
+        for name in stakes:
+            with _unless_missing(name, if_exists=if_exists):
                 await cancel_before_deletion(admin, name)
                 await admin.delete_topics([name])
-            except UnknownTopicOrPartitionError:
-                if not if_exists:
-                    raise
-                say(f"topic {name} does not exist")
-            else:
                 print(f"deleted topic {name}")
 
+    stakes = with_admin(connection, check)
+    question = f"Delete {plural(len(stakes), 'topic')} {named(list(stakes))}?"
+    confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
     with_admin(connection, call)
+
+
+@contextmanager
+def _unless_missing(name: str, *, if_exists: bool) -> Iterator[None]:
+    try:
+        yield
+    except UnknownTopicOrPartitionError:
+        if not if_exists:
+            raise
+        say(f"topic {name} does not exist")
 
 
 def _replicas(topic: TopicDescription) -> int:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.options import json_option
+from ottla.cli.options import json_option, yes_option
 
 _STATES = (
     *("Ongoing", "PrepareCommit", "PrepareAbort"),  # open
@@ -58,10 +58,11 @@ def describe(names: Sequence[str], *, as_json: bool, connection: Connection) -> 
 
 @transaction.command
 @click.argument("names", metavar="ID...", nargs=-1, required=True)
+@yes_option
 @json_option
 @connection_options
-def abort(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
-    """Abort open transactions and fence their producers."""
+def abort(names: Sequence[str], *, yes: bool, as_json: bool, connection: Connection) -> None:
+    """Abort open transactions and fence their producers, after confirmation."""
     from ottla.cli.transaction import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.abort(connection, names, as_json=as_json)
+    work.abort(connection, names, yes=yes, as_json=as_json)

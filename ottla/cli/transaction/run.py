@@ -7,10 +7,12 @@ from collections.abc import Sequence
 from typing import Final
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.stakes.deletions import of_aborting
 from ottla.client.admin.transactions import TransactionDescription, TransactionListing
 from ottla.model.errors import TransactionalIdNotFoundError
 from ottla.model.wording import duration
@@ -76,8 +78,11 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
         )
 
 
-def abort(connection: Connection, names: Sequence[str], *, as_json: bool) -> None:
+def abort(connection: Connection, names: Sequence[str], *, yes: bool, as_json: bool) -> None:
     """Abort transactions; those before one that cannot be aborted stay aborted."""
+
+    async def check(admin: Admin) -> list[str]:
+        return [each for name in names for each in await of_aborting(admin, name)]
 
     async def call(admin: Admin) -> None:
         for name in names:
@@ -85,6 +90,7 @@ def abort(connection: Connection, names: Sequence[str], *, as_json: bool) -> Non
             if not as_json:
                 print(f"aborted the open transaction of {name}, if it had one")
 
+    confirm_stakes(with_admin(connection, check), "Abort?", yes=yes)
     with_admin(connection, call)
     if as_json:
         print_json([{"transactional_id": name, "aborted": True} for name in names])

@@ -117,7 +117,8 @@ class TopicAdmin(SessionOwner):
         """Raise the number of partitions of topics to new totals.
 
         Records stay where they are, so keys may map to other partitions from then on. Errors:
-        UnknownTopicOrPartitionError, InvalidPartitionsError.
+        UnknownTopicOrPartitionError, InvalidPartitionsError, also for a compacted topic that has
+        records.
         """
         doubt = Doubt()
 

@@ -112,7 +112,8 @@ class AdminMethods(BlockingClient):
         """Raise the number of partitions of topics to new totals.
 
         Records stay where they are, so keys may map to other partitions from then on. Errors:
-        UnknownTopicOrPartitionError, InvalidPartitionsError.
+        UnknownTopicOrPartitionError, InvalidPartitionsError, also for a compacted topic that has
+        records.
         """
         self._call(self._admin.create_partitions, totals, validate_only=validate_only)
 

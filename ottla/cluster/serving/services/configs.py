@@ -238,6 +238,7 @@ def _entry(
         key=setting.key,
         value="" if is_secret else synonyms[0].value,
         default_value=setting.default,
+        fallback_value=None if is_secret or len(synonyms) == 1 else synonyms[1].value,
         source=synonyms[0].source,
         is_read_only=read_only,
         is_sensitive=is_secret,

@@ -5,7 +5,8 @@ start leading. A client that creates a topic or adds partitions wants to use the
 is sent when this broker knows a leader for every partition. A topic that takes longer than the
 caller's timeout still exists, but its result is ``REQUEST_TIMED_OUT``.
 
-The controller decides which changes are allowed and limits their size; this service checks neither.
+The controller decides which changes are allowed and limits their size, except for the rule of
+:mod:`.compacted_topics`.
 
 Descriptions come from this broker's image and from its own logs; no other broker is asked.
 """
@@ -14,11 +15,15 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
+from typing import Final
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionDescription, TopicDescription
+from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.cluster.replicas.partitions.lag_meter import Lag, Position
+from ottla.cluster.serving.services.compacted_topics import why_not_larger
 from ottla.cluster.serving.services.replica_description import (
     ReplicaDescription,
     described_elsewhere,
@@ -43,7 +48,7 @@ from ottla.model.errors import (
     StorageError,
     UnknownTopicOrPartitionError,
 )
-from ottla.model.ids import NO_BROKER, Offset, TopicId, TopicPartition
+from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.limits import (
     ADMIN_TIMEOUT_DEFAULT_MS,
@@ -53,7 +58,14 @@ from ottla.model.limits import (
 )
 from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
+from ottla.runtime.bounded_map import for_each
 from ottla.runtime.computed import Computed
+
+TOPICS_AT_ONCE: Final = 16
+
+
+async def _measure_nothing(_: BrokerId, _positions: Sequence[Position]) -> Mapping[Position, Lag]:
+    return {}
 
 
 class BrokerTopicsService:
@@ -67,7 +79,10 @@ class BrokerTopicsService:
         describe_deletion: Callable[[], Awaitable[None]] | None = None,
         *,
         broker_configs: Mapping[str, str] | None = None,
+        measure: Measure = _measure_nothing,
     ) -> None:
+        """``measure`` counts the records of partitions at their leaders."""
+        self._measure = measure
         self._broker_configs = {} if broker_configs is None else broker_configs
         self._controller = controller
         self._metadata = metadata
@@ -116,11 +131,17 @@ class BrokerTopicsService:
         refusal = self._why_nowhere() or self._why_too_many(self._new_replicas(topics))
         if refusal is not None:
             return [refusal for _ in topics]
+        check_topic_count(len(topics))
+        image, configured = self._metadata.image, self._broker_configs
+        why_not = partial(why_not_larger, image=image, configured=configured, measure=self._measure)
+        refusals = await for_each(topics, why_not, at_once=TOPICS_AT_ONCE)
+        allowed = tuple(each for each, why in zip(topics, refusals, strict=True) if why is None)
         results = await self._controller.submit(
-            CreatePartitions(topics=tuple(topics), validate_only=validate_only),
+            CreatePartitions(topics=allowed, validate_only=validate_only),
             timeout_ms=deadline.left_ms,
         )
-        return await self._errors(results, deadline, validate_only=validate_only)
+        errors = iter(await self._errors(results, deadline, validate_only=validate_only))
+        return [why or next(errors) for why in refusals]
 
     async def _errors(
         self,

@@ -1,0 +1,182 @@
+"""The stakes of changing the settings of a topic, of one broker, of all brokers, or of a group."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, TypeAlias
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.listed_configs import configs_or_errors
+from ottla.client.admin.stakes import group_settings
+from ottla.client.admin.stakes.topic_records import stakes_of
+from ottla.client.admin.stakes.topic_risks import KEYS, MIN_INSYNC, Risk, Settings, risks_of
+from ottla.client.admin.values import TopicDescription
+from ottla.config.resume_settings import RESUME_ROW
+from ottla.config.settings import SETTINGS
+from ottla.config.topic_settings import TOPIC_SETTINGS, canonical_value
+from ottla.model.administration import (
+    ConfigChange,
+    ConfigEntry,
+    ConfigOperation,
+    ConfigResource,
+    ConfigResourceType,
+    ConfigSource,
+    own_source,
+)
+from ottla.model.errors import InvalidConfigError, OttlaError, UnsupportedVersionError
+from ottla.model.wording import counted, named
+
+Values: TypeAlias = Mapping[str, str | None]
+"""New values by key; ``None`` removes a setting."""
+
+_DEFAULT_OF: Final = {key: TOPIC_SETTINGS[key].synonym for key in KEYS if key in TOPIC_SETTINGS}
+_BROKER_KEYS: Final = (*_DEFAULT_OF.values(), RESUME_ROW.key)
+
+
+def changes_of(values: Values) -> list[ConfigChange]:
+    """Return the argument of ``alter_configs`` for one resource."""
+    return [
+        ConfigChange(key, operation=ConfigOperation.DELETE)
+        if value is None
+        else ConfigChange(key, value)
+        for key, value in values.items()
+    ]
+
+
+async def of_settings(
+    admin: Admin, resource: ConfigResource, values: Values, *, replicas: int | None = None
+) -> list[str]:
+    """Validate a change, and return its stakes.
+
+    ``replicas`` is the replication factor that a topic gets together with the change. Raises the
+    errors of ``alter_configs``, and :exc:`InvalidConfigError` for a value that cannot take effect.
+    """
+    await admin.alter_configs({resource: changes_of(values)}, validate_only=True)
+    try:
+        if resource.type is ConfigResourceType.GROUP:
+            return await group_settings.of_group(admin, resource.name, values)
+        if resource.type is ConfigResourceType.TOPIC:
+            return await _of_topic(admin, resource, values, replicas)
+        return await _of_brokers(admin, resource, values)
+    except InvalidConfigError:
+        raise
+    except OttlaError as error:
+        return [f"cannot check whether this change deletes records or ends a guarantee: {error}"]
+
+
+def check_min_insync(values: Values, count: int, owner: str, unit: str = "replica") -> None:
+    """Raise :exc:`InvalidConfigError` if ``min.insync.replicas`` exceeds what ``owner`` has.
+
+    Brokers accept such a value for the sake of Kafka's tools, and use the lower number.
+    """
+    if (text := values.get(MIN_INSYNC)) and int(canonical_value(MIN_INSYNC, text)) > count:
+        raise InvalidConfigError(
+            f"{MIN_INSYNC} cannot be {text.strip()}, because {owner} has {counted(count, unit)}; "
+            f"specify at most {count}, or add {unit}s first"
+        )
+
+
+def _replicas(topic: TopicDescription) -> int:
+    return max(len(each.replicas) - len(each.removing_replicas) for each in topic.partitions)
+
+
+def _own(entries: Iterable[ConfigEntry]) -> dict[str, str]:
+    return {it.key: it.value for it in entries if it.source is ConfigSource.DYNAMIC_TOPIC_CONFIG}
+
+
+def _fallback(entry: ConfigEntry) -> str:
+    if entry.fallback_value is None:
+        raise UnsupportedVersionError(
+            f"a broker of an older version does not report what {entry.key} reverts to"
+        )
+    return entry.fallback_value
+
+
+async def _of_topic(
+    admin: Admin, resource: ConfigResource, values: Values, replicas: int | None
+) -> list[str]:
+    if values.keys().isdisjoint(KEYS):
+        return []
+    (topic,) = await admin.describe_topics([resource.name])
+    check_min_insync(values, replicas or _replicas(topic), str(resource))
+    entries = (await admin.describe_configs([resource], keys=KEYS))[resource]
+    own = _own(entries)
+    defaults = {
+        _DEFAULT_OF[each.key]: _fallback(each) if each.key in own else each.value
+        for each in entries
+        if each.key in _DEFAULT_OF and (each.key not in own or values.get(each.key, "") is None)
+    }
+    changed = {
+        key: canonical_value(key, value)
+        for key, value in {**own, **values}.items()
+        if value is not None
+    }
+    risks = risks_of(
+        Settings(own, defaults), Settings(changed, defaults), replicas=_replicas(topic)
+    )
+    return await stakes_of(admin, {each: [topic] for each in risks})
+
+
+async def _of_brokers(admin: Admin, resource: ConfigResource, values: Values) -> list[str]:
+    if values.keys().isdisjoint(_BROKER_KEYS):
+        return []
+    brokers = (await admin.describe_cluster()).brokers
+    check_min_insync(values, len(brokers), "the cluster", "broker")
+    serving = [ConfigResource.broker(each.broker_id) for each in brokers if not each.is_fenced]
+    found = await admin.describe_configs(
+        [resource] if resource.name else serving, keys=_BROKER_KEYS
+    )
+    defaults = {
+        int(broker.name): (
+            {each.key: each.value for each in entries},
+            {each.key: _new_default(each, resource, values) for each in entries},
+        )
+        for broker, entries in found.items()
+    }
+    stakes = await _of_defaults(admin, defaults)
+    if ("true", "false") in {(a[RESUME_ROW.key], b[RESUME_ROW.key]) for a, b in defaults.values()}:
+        stakes += await group_settings.of_not_resuming(admin)
+    return stakes
+
+
+def _new_default(entry: ConfigEntry, changed: ConfigResource, values: Values) -> str:
+    """Return a broker's value after a change of its own settings, or of those of all brokers."""
+    is_overridden = not changed.name and entry.source is ConfigSource.DYNAMIC_BROKER_CONFIG
+    if entry.key not in values or is_overridden:
+        return entry.value
+    if (value := values[entry.key]) is not None:
+        return SETTINGS[entry.key].canonical(value)
+    return _fallback(entry) if entry.source is own_source(changed) else entry.value
+
+
+async def _of_defaults(
+    admin: Admin, defaults: Mapping[int, Sequence[Mapping[str, str]]]
+) -> list[str]:
+    """``defaults`` has each broker's values before and after."""
+    if all(before == after for before, after in defaults.values()):
+        return []
+    topics = {ConfigResource.topic(each.name): each for each in await admin.describe_topics()}
+    risks: dict[Risk, list[TopicDescription]] = defaultdict(list)
+    unchecked = []
+    for resource, entries in (await configs_or_errors(admin, list(topics), keys=KEYS)).items():
+        if isinstance(entries, OttlaError):
+            unchecked.append(resource.name)
+            continue
+        topic, own = topics[resource], _own(entries)
+        hosts = {broker for each in topic.partitions for broker in each.replicas}
+        for risk in dict.fromkeys(
+            risk
+            for broker in sorted(hosts & defaults.keys())
+            for risk in risks_of(
+                *(Settings(own, each) for each in defaults[broker]), replicas=_replicas(topic)
+            )
+        ):
+            risks[risk].append(topic)
+    stakes = await stakes_of(admin, risks)
+    if unchecked:
+        stakes.append(
+            f"cannot check whether this change deletes records of {named(unchecked)}, whose "
+            "settings cannot be read"
+        )
+    return stakes

@@ -1,0 +1,31 @@
+"""Runs commands as a script does, without a terminal, against a broker in this process."""
+
+import asyncio
+
+from ottla.cli.main import run
+from ottla.client.admin.queue_creation import own_configs
+from ottla.model.administration import ConfigResource
+
+
+class Script:
+    def __init__(self, cluster, capfd):
+        self.cluster, self.admin, self._capfd = cluster, cluster.admin, capfd
+
+    async def run(self, command, status=0):
+        """Return what the command prints."""
+        self._capfd.readouterr()
+        ended = await asyncio.to_thread(
+            run, ["--bootstrap", self.cluster.address, *command.split()]
+        )
+        printed = "".join(self._capfd.readouterr())
+        assert ended == status, printed
+        return printed
+
+    async def stopped(self, command):
+        """Return the output of a command that needs ``--yes``."""
+        printed = await self.run(command, status=1)
+        assert "add --yes" in printed, printed
+        return printed
+
+    async def settings(self, topic):
+        return await own_configs(self.admin, ConfigResource.topic(topic))
