@@ -80,7 +80,9 @@ def _round(home: Path, address: str) -> dict[str, tuple[float, int]]:
     shutil.rmtree(copy)
     as_topic = ("--topic", "web", "--as", "copy", *connect)
     runs["restore --topic"] = _run((*OTTLA, "restore", backups, *as_topic), reads=backups)
-    subprocess.run((*OTTLA, "topic", "delete", "copy", *connect), check=True, capture_output=True)
+    subprocess.run(
+        (*OTTLA, "topic", "delete", "copy", "--yes", *connect), check=True, capture_output=True
+    )
     shutil.rmtree(backups)
     while any(data.rglob("copy-*")):
         time.sleep(0.1)

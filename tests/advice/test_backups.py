@@ -58,7 +58,7 @@ def test_rejected_restore_recommends_replacing_the_recreated_topic(user, tmp_pat
             producer.send_and_wait("web", value, partition=0)
         user.run("consume", "web", "--group", "billing", "--from-beginning", "--max", 1)
         user.run("backup", "create", backups)
-        user.run("topic", "delete", "web")
+        user.run("topic", "delete", "web", "--yes")
         producer.send_and_wait("web", b"later", partition=0)
         user.run("backup", "create", backups)
         command = ["restore", backups, "--topic", "web", "--yes"]

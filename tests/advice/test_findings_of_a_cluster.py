@@ -157,7 +157,7 @@ def test_uneven_leaders_are_elected_and_spread(user, cluster):
 
 def test_kept_records_are_dumped_and_removed(user, cluster):
     place_record(user, cluster, 2, 0)
-    user.run("topic", "alter", "web", "--config", "min.insync.replicas=1")
+    user.run("topic", "alter", "web", "--config", "min.insync.replicas=1", "--yes")
     stop(user, cluster, 0)
     with Producer(cluster.bootstrap) as producer:
         producer.send_and_wait("web", b"only on one broker")
@@ -180,7 +180,7 @@ def test_stray_of_a_deleted_topic_is_removed_and_another_is_dumped_first(user, c
     segment = directory / "web-0" / f"{0:020}.log"
     eventually(lambda: b"first" in segment.read_bytes())  # at first only the journal has it
     shutil.copytree(directory / "web-0", tmp_path / "web-0")
-    user.run("topic", "delete", "web")
+    user.run("topic", "delete", "web", "--yes")
     stop(user, cluster, 2)
     deleted, unknown = (directory / f"web-0.{number:032x}-stray" for number in (1, 2))
     for stray in (deleted, unknown):

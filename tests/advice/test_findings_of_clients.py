@@ -193,7 +193,7 @@ def test_dead_letters_are_shown_and_resent(user, address):
 
 def test_dead_letters_without_their_topic_are_shown_and_written(user, address):
     user.run("queue", "create", "orphan")
-    user.run("topic", "delete", "dlq.orphan")
+    user.run("topic", "delete", "dlq.orphan", "--yes")
     send(address, "orphan")
     with (
         Worker("orphan", reject, bootstrap_servers=address, allow_auto_create_topics=False),

@@ -56,7 +56,7 @@ def test_listed_jobs_are_paged_cancelled_and_run_by_their_ids(user, broker):
     (last,) = listed(user, queue, "scheduled", "--after", page["next_cursor"])["jobs"]
     assert last["value"] == "c"
 
-    assert "cancelled 1 job" in user.run("queue", "cancel", queue.name, first)
+    assert "cancelled 1 job" in user.run("queue", "cancel", queue.name, first, "--yes")
     assert "1 job did not" in user.run("queue", "run-now", queue.name, first, second, status=1)
 
     eventually(lambda: queue.describe().waiting)

@@ -72,7 +72,7 @@ def test_topic_of_the_same_name_makes_way_for_the_copy(user, new, source):
         warning = read_until(mirror, "tells which")
 
     blocker = user.follow("mirror/status.py", "mirror status", warning, *source, status=1)
-    user.follow("mirror/namesakes.py", "topic delete", blocker)
+    user.follow("mirror/namesakes.py", "topic delete", blocker, "--yes")
 
     with mirroring(user, "mirror", "run", *source):
         assert promoted_records(user) == ["first", "second", "third"]
@@ -85,7 +85,7 @@ def test_group_that_tried_the_copy_gets_the_offset_of_the_source(user, old, new,
         admin.alter_group_offsets("billing team", {WEB: 1})
     refusal = user.run("mirror", "promote", "--all", status=1)
 
-    user.follow("mirror/group_status.py", "group delete-offsets --topic", refusal)
+    user.follow("mirror/group_status.py", "group delete-offsets --topic", refusal, "--yes")
 
     user.run("mirror", "promote", "--all")
     assert new.group_offsets("billing team")[WEB].offset == 1

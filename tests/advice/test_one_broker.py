@@ -132,7 +132,7 @@ def test_file_larger_than_the_retention_is_pointed_out(user, address, tmp_path):
 
     printed = user.run("produce", "tiny", file)
 
-    user.run("topic", "delete", "tiny")
+    user.run("topic", "delete", "tiny", "--yes")
     assert "keeps 100.0 kB per partition" in printed
 
 
@@ -162,7 +162,7 @@ def test_stopped_static_member_is_removed(user, address):
     user.run(*command)
 
     user.run(*reset)
-    user.run("group", "delete", "my jobs")
+    user.run("group", "delete", "my jobs", "--yes")
 
 
 def test_denied_access_is_allowed(user, address):
@@ -178,7 +178,7 @@ def test_denied_access_is_allowed(user, address):
     denied = user.run("topic", "delete", "private", status=1)
     rule = ("ANONYMOUS", "delete", "--topic", "private")
     user.follow("cluster/serving/access/authorizer.py", "acl add", denied, *rule)
-    user.run("topic", "delete", "private")
+    user.run("topic", "delete", "private", "--yes")
 
     user.set_variable("OTTLA_NEW_PASSWORD", "secret")
     user.follow("model/unmatchable.py", "user add", noted, "bob")

@@ -23,4 +23,4 @@ def test_advice_lifts_the_protection(user, ottla_broker):
 
     user.follow("config/protection.py", "topic alter --config", rejection)
 
-    user.run("topic", "delete", name)
+    user.run("topic", "delete", name, "--yes")

@@ -165,7 +165,7 @@ def test_first_worker_fails_if_jobs_have_expired(user, broker):
 
 def test_stuck_dead_letters_are_reported(user, broker):
     queue = broker.queue()
-    user.run("topic", "delete", f"dlq.{queue.name}")
+    user.run("topic", "delete", f"dlq.{queue.name}", "--yes")
     queue.send("x")
     with Worker(queue.name, reject, bootstrap_servers=broker.grpc, allow_auto_create_topics=False):
         eventually(lambda: queue.describe().archiving_error)

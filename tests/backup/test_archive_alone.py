@@ -244,7 +244,7 @@ def test_an_older_description_is_used_only_with_consent(lost, run_restore):
     objects = lost.earlier | lost.objects | dict.fromkeys(only(lost.objects, ".topics"), b"")
 
     assert "may return; --skip-damaged accepts" in run_restore(objects, status=1)
-    assert "may return" in run_restore(objects, "--skip-damaged")
+    assert "may return" in run_restore(objects, "--skip-damaged", "--yes")
 
 
 def test_lost_schemas_are_reported_and_their_ids_stay_unused(lost):
@@ -288,7 +288,7 @@ def test_topics_without_a_description_are_listed_and_can_be_named(lost, run_rest
     assert f"{option}NAME  (2 partitions" in listed
     assert "from 2" in run_restore({}, f"{option}web:1", status=1)
     assert "internal" in run_restore({}, f"{option}__consumer_offsets", status=1)
-    assert "web-1 from offset 1" in run_restore({}, f"{option}web")
+    assert "web-1 from offset 1" in run_restore({}, f"{option}web", "--yes")
 
 
 def test_a_deleted_topic_cannot_be_named(lost, run_restore):

@@ -26,7 +26,7 @@ def test_copied_directory_is_a_valid_bucket(bucket, user, tmp_path):
     url = bucket.url("shop")
 
     assert len(json.loads(user.run("backup", "list", url, "--json"))) == 2
-    assert "Removed backup 1." in user.run("backup", "prune", url, "--keep=1")
+    assert "Removed backup 1." in user.run("backup", "prune", url, "--keep=1", "--yes")
     assert user.run("backup", "verify", url) == "Backup 2 is intact.\n"
     assert "from backup 2" in user.run("restore", url, "--data", tmp_path / "new", "--yes")
 

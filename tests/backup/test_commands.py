@@ -60,8 +60,9 @@ def test_backups_are_listed_and_pruned(user, tmp_path):  # noqa: F811
 
     assert "web\t2\t7\t" in user.run("backup", "list", backups, "--backup", "2")
     assert "Would remove backup 1." in user.run("backup", "prune", backups, "--keep=1", "--dry-run")
+    assert "removes 1 of 2 backups" in user.run("backup", "prune", backups, "--keep=1", status=1)
     assert numbers() == [1, 2]
-    assert "Removed backup 1." in user.run("backup", "prune", backups, "--keep=1")
+    assert "Removed backup 1." in user.run("backup", "prune", backups, "--keep=1", "--yes")
     assert numbers() == [2]
     assert user.run("backup", "verify", backups) == "Backup 2 is intact.\n"
 
@@ -89,8 +90,8 @@ def test_restore_from_a_damaged_backup_names_the_option_that_completes_it(user, 
     (backups / "data" / next(SAMPLE.manifest(2).topic("table").chunks()).file.name).unlink()
     arguments = ("restore", backups, "--data", tmp_path / "new")
 
-    assert "of table-0); choose another backup" in user.run(*arguments, status=1)
-    assert "of table-0 are not restored" in user.run(*arguments, "--skip-damaged")
+    assert "of table-0); choose another backup" in user.run(*arguments, "--yes", status=1)
+    assert "of table-0 are not restored" in user.run(*arguments, "--skip-damaged", "--yes")
 
 
 @pytest.mark.integration

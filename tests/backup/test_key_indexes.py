@@ -75,7 +75,7 @@ def test_file_is_listed_rebuilt_and_deleted_with_its_topic(user, tmp_path):
         check(broker)
         assert "ottla_key_index_rebuilds_total 1" in metrics(broker)
         user.connect_to(broker.grpc_address)
-        user.run("topic", "delete", "orders")
+        user.run("topic", "delete", "orders", "--yes")
         eventually(lambda: not list(file.parent.parent.glob("orders-0*")))
 
 

@@ -214,7 +214,7 @@ def test_doctor_warns_when_reported_backups_are_too_old(bucket, user, tmp_path):
 
         assert user.findings("backup") == []
         assert user.findings("The newest complete backup is ", later)
-        user.run("topic", "delete", "_ottla_backups")
+        user.run("topic", "delete", "_ottla_backups", "--yes")
         assert user.findings("backup", later) == []
 
 

@@ -236,7 +236,8 @@ async def test_point_in_time_names_the_earlier_backup_of_records_that_are_all_go
 @pytest.mark.parametrize(
     ("configs", "time_ms", "now_ms", "warns"),
     [
-        ({"retention.ms": "10"}, 5, 15, False),
+        ({"retention.ms": "10"}, 5, 10, False),
+        ({"retention.ms": "10"}, 5, 11, True),
         ({"retention.ms": "10"}, 0, 11, True),
         ({"retention.ms": "0"}, 5, 6, True),
         ({"retention.ms": "10"}, -1, 99, False),

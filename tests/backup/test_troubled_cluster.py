@@ -74,7 +74,7 @@ def test_lost_chunk_and_damaged_batch_cost_only_their_records(user, tmp_path):
     assert [each["status"] for each in listed] == ["complete", "incomplete"]
     restore = ("restore", backups, "--data", tmp_path / "new")
     assert "--skip-damaged" in user.run(*restore, status=1)
-    user.run(*restore, "--skip-damaged")
+    user.run(*restore, "--skip-damaged", "--yes")
     with BrokerProcess(data_directory=tmp_path / "new") as broker:
         assert read(broker.grpc_address, "old", 2) == [b"saved", b"intact"]
         assert read(broker.grpc_address, "keys", 3) == [b"before", b"after" * 2_000, b"last"]
@@ -101,7 +101,7 @@ def test_backup_without_a_broker_restores_a_cluster_that_commits_transactions(us
 
     assert "lacks any records of lone-" in created
     assert "lacks the proof that its transactions are whole" in created
-    user.run("restore", backups, "--broker-ids=0", "--data", new, "--skip-damaged")
+    user.run("restore", backups, "--broker-ids=0", "--data", new, "--skip-damaged", "--yes")
     with BrokerProcess(data_directory=new) as broker:
         for name in "abc":  # one for each coordinator
             commit(broker.grpc_address, name, name.encode())

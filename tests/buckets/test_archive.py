@@ -147,7 +147,7 @@ def test_backup_commands_work_with_a_real_store(server, user, tmp_path):
         for start in (0, 10_000):
             write(source.grpc_address, range(start, start + 10_000))
             user.run("backup", "create", url)
-    assert "Removed backup 1." in user.run("backup", "prune", url, "--keep=1")
+    assert "Removed backup 1." in user.run("backup", "prune", url, "--keep=1", "--yes")
     assert user.run("backup", "verify", url) == "Backup 2 is intact.\n"
 
     user.run("restore", url, "--data", tmp_path / "restored")

@@ -95,7 +95,7 @@ def test_voters_are_listed_with_their_state(served, capsys):
 
 def test_voters_are_added_first_and_the_controller_is_removed_last(capsys):
     with ServedCluster(brokers=3) as served:
-        assert run(["--bootstrap", served.bootstrap, "cluster", "voters", "set", "3"]) == 0
+        assert run(["--bootstrap", served.bootstrap, "cluster", "voters", "set", "3", "--yes"]) == 0
 
         changes = served.do(lambda cluster: list(cluster.changes))
 
@@ -109,7 +109,7 @@ def test_change_that_fails_at_two_voters_warns_that_both_are_needed(capsys):
     with ServedCluster(brokers=3) as served:
         served.do(lambda cluster: cluster.changes.append(("stays voter", 1)))
 
-        printed = refused(served, capsys, "cluster", "voters", "set", "3")
+        printed = refused(served, capsys, "cluster", "voters", "set", "3", "--yes")
 
     assert "voters: 1,3\nstopped at two voters" in printed
 

@@ -93,7 +93,7 @@ def test_added_logical_type_is_a_warning_and_fails_only_with_strict(user, subjec
 
 def test_subject_level_decides_what_is_registered(user, subject):
     assert "Order.id" in user.run("schema", "register", subject, "broken.avsc", status=3)
-    user.run("schema", "compatibility", subject, "--set", "none")
+    user.run("schema", "compatibility", subject, "--set", "none", "--yes")
     user.run("schema", "register", subject, "broken.avsc")
 
     for _ in range(2):

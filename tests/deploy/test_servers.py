@@ -229,7 +229,7 @@ def test_backups_from_before_and_after_the_replacement_are_restored(admin, bucke
         admin.type_in(
             f"{bucket.in_place_of_the_example(command).partition('#')[0]} --backup {number}",
             f"ottla consume orders-old {AS_LINES} > restored",
-            "ottla topic delete orders-old",
+            "ottla topic delete orders-old --yes",
             OTTLA_PROFILE="prod",
             **KEYS,
         )

@@ -209,7 +209,7 @@ def test_each_broker_restarts_and_catches_up(cluster):
 def test_deleting_and_emptying_topics_frees_the_disks(cluster):
     assert all(map(is_full, cluster.brokers))
 
-    ottla(cluster, "topic delete old")
+    ottla(cluster, "topic delete old --yes")
     ottla(cluster, "topic empty bulk --yes")
 
     wait_until(lambda: not any(map(is_full, cluster.brokers)))

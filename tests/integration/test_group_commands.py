@@ -69,7 +69,7 @@ def test_classic_group_forms_rebalances_and_ends(shell: Shell, crew: Crew) -> No
     assert sum(each["lag"] for each in lags) == 40 - 4 * 3
 
     assert b"billing" in shell.output("group", "list")
-    shell.output("group", "delete", "billing")
+    shell.output("group", "delete", "billing", "--yes")
     assert b"billing" not in shell.output("group", "list")
 
 
@@ -93,7 +93,7 @@ def test_offsets_of_one_topic_are_deleted_and_the_others_stay(shell: Shell) -> N
         fill(shell, topic, 4)
         shell.output("group", "reset-offsets", "moved", "--topic", topic, "--to-earliest", "--yes")
 
-    shell.output("group", "delete-offsets", "moved", "--topic", "left")
+    shell.output("group", "delete-offsets", "moved", "--topic", "left", "--yes")
 
     lags = json.loads(shell.output("group", "lag", "moved", "--json"))
     assert {each["topic"] for each in lags} == {"kept"}

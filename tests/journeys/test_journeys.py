@@ -53,7 +53,7 @@ def test_extra_record_is_a_difference_and_a_missing_topic_a_refusal(site, judge)
 
     site.http(f"/v1/topics/t{number}/records?key=extra", b'{"id": "99"}')
     (extra,) = judge.journeys(number, ["pandas"])
-    site.ottla("topic", "delete", f"t{number}")
+    site.ottla("topic", "delete", f"t{number}", "--yes")
     (missing,) = judge.journeys(number, ["pandas"])
 
     assert (extra.verdict, missing.verdict) == (DIFFERENT, REFUSED)

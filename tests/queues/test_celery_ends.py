@@ -92,7 +92,7 @@ WAYS = {
     "reset": lambda it: it.admin.reset_queue(it.queue, {TopicPartition(it.queue, 0): 1}),
     "delete": lambda it: it.admin.delete_queue(it.queue),
     "topic empty": lambda it: ottla(it, "topic", "empty", it.queue, "--yes"),
-    "topic delete": lambda it: ottla(it, "topic", "delete", it.queue),
+    "topic delete": lambda it: ottla(it, "topic", "delete", it.queue, "--yes"),
 }
 
 

@@ -157,7 +157,7 @@ class Run:
     async def _back_up(self) -> None:
         self._is_pruned = False
         await self._command("backup", "create", self._backups, *self._connection)
-        await self._command("backup", "prune", self._backups, "--keep", "2")
+        await self._command("backup", "prune", self._backups, "--keep", "2", "--yes")
         self._is_pruned = True
         try:
             await self._command("backup", "verify", self._backups)

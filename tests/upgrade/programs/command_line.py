@@ -95,7 +95,7 @@ def groups():
     run("group reset-offsets readers --topic web --to-offset 1 --yes")
     run("group reset-offsets readers --topic web --shift-by -1 --yes")
     run("group reset-offsets readers --topic web --to-timestamp 2020-01-01T00:00:00Z --yes")
-    run("group delete readers")
+    run("group delete readers --yes")
     run("group delete readers --if-exists")
 
 
@@ -118,7 +118,7 @@ def cluster():
     run("topic reassign single --partition 0 --replicas 1 --no-wait")
     run("topic reassign single --partition 0 --replicas 1")
     run("topic reassign single --partition 0 --cancel --json", status=None)
-    run("topic delete web single")
+    run("topic delete web single --yes")
     run("cluster drain 2 --dry-run --json --at-once 2")
     run("cluster drain 2 --yes", status=None)
     run("cluster drain 2 -y", status=None)
