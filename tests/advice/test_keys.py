@@ -79,8 +79,19 @@ def test_copy_has_more_partitions(user, topic, broker):
 
 
 def test_larger_copy_of_a_table_is_compacted(user, topic):
-    warning = user.run("topic", "alter", topic(*COMPACT), "--partitions", 3)
+    rejected = user.run("topic", "alter", topic(*COMPACT), "--partitions", 3, "--yes", status=1)
     copied = user.follow(
-        "client/admin/consequences.py", "topic copy --partitions", warning, NEW_TOPIC="table"
+        "cluster/serving/services/compacted_topics.py",
+        "topic copy --partitions",
+        rejected,
+        NEW_TOPIC="table",
     )
     assert "3 partitions and cleanup.policy=compact" in copied
+
+
+def test_larger_copy_keeps_the_order_of_keys(user, topic):
+    warning = user.run("topic", "alter", topic(), "--partitions", 3, status=1)
+    copied = user.follow(
+        "client/admin/stakes/partitions.py", "topic copy --partitions", warning, NEW_TOPIC="ordered"
+    )
+    assert "3 partitions" in copied

@@ -119,9 +119,11 @@ def test_retention_is_lifted_for_old_records(user, address, tmp_path):
     file.write_text("id,at\n1,2020-01-31T12:00:00Z\n")
     produce = ("produce", "old", file, "--timestamp-field", "at")
 
-    user.follow("cli/records/input_topic.py", "topic alter --config", user.run(*produce))
+    user.run("topic", "create", "old")
 
-    assert "Warning" not in user.run(*produce)
+    user.follow("client/admin/importing.py", "topic alter --config", user.run(*produce, status=1))
+
+    user.run(*produce)
     assert "1580472000000" in user.run("consume", "old", "--from-beginning", "--format", "%T")
 
 

@@ -94,7 +94,8 @@ def test_resending_warns_about_another_group(user, broker, queue):
     with Admin(broker.grpc) as admin:
         admin.alter_group_offsets("audit", {TopicPartition(queue.name, 0): 0})
 
-    assert "group audit also reads" in user.run("queue", "resend", queue.name, "--all")
+    assert "group audit also reads" in user.run("queue", "resend", queue.name, "--all", status=1)
+    user.run("queue", "resend", queue.name, "--all", "--yes")
     assert "a second time" not in user.run("queue", "resend", queue.name, "--all")
 
 

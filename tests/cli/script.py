@@ -5,6 +5,7 @@ import asyncio
 from ottla.cli.main import run
 from ottla.client.admin.queue_creation import own_configs
 from ottla.model.administration import ConfigResource
+from tests.commands import OTTLA
 
 
 class Script:
@@ -13,10 +14,12 @@ class Script:
 
     async def run(self, command, status=0):
         """Return what the command prints."""
+        words = ["--bootstrap", self.cluster.address, *command.split()]
         self._capfd.readouterr()
-        ended = await asyncio.to_thread(
-            run, ["--bootstrap", self.cluster.address, *command.split()]
-        )
+        if command.startswith("produce"):  # It handles signals, which only a main thread can.
+            ended = await (await asyncio.create_subprocess_exec(*OTTLA, *words)).wait()
+        else:
+            ended = await asyncio.to_thread(run, words)
         printed = "".join(self._capfd.readouterr())
         assert ended == status, printed
         return printed

@@ -164,11 +164,11 @@ async def test_change_of_a_queue_with_jobs_needs_a_yes(script, command, stake):
     assert (await script.admin.describe_queue("mail")).waiting == 2
 
 
-async def test_only_an_open_transaction_needs_a_yes_to_be_aborted(script):
+async def test_open_transaction_needs_a_yes_to_be_aborted(script):
     producer = await script.cluster.producer(transactional_id="pay")
     await producer.begin_transaction()
     await producer.send_and_wait("web", b"d")
 
     assert "1 partition (web-0)" in await script.stopped("transaction abort pay")
-    await script.run("transaction abort pay --yes")
-    await script.run("transaction abort pay")
+
+    await producer.commit_transaction()

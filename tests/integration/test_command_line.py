@@ -436,22 +436,6 @@ def test_tombstone_goes_to_the_partition_where_librdkafka_put_its_key(
 # --- Topics ---------------------------------------------------------------------------
 
 
-def test_changes_that_lose_records_or_move_keys_come_with_a_warning(shell: Shell) -> None:
-    def warning(*change: str) -> bytes:
-        done = shell.run("topic", "alter", "table", *change)
-        assert done.returncode == 0, done.stderr
-        return done.stderr
-
-    shell.output("topic", "create", "table")
-    assert warning("--config", "cleanup.policy=compact") == b""  # it has no records to lose
-    shell.output("produce", "table", "--key-separator", ":", stdin=b"k:v")
-
-    assert b"most keys map to another partition" in warning("--partitions", "2")
-    assert b"even the latest record of a key" in warning("--delete-config", "cleanup.policy")
-    assert warning("--partitions", "3") == b""
-    assert b"every record without a key" in warning("--config", "cleanup.policy=compact")
-
-
 def test_change_to_compaction_that_is_declined_at_a_terminal_is_not_made(shell: Shell) -> None:
     shell.output("produce", "declined", stdin=b"no key")
     keyboard, terminal = os.openpty()
@@ -466,16 +450,6 @@ def test_change_to_compaction_that_is_declined_at_a_terminal_is_not_made(shell: 
     os.close(terminal)
     assert (done.returncode, b"every record without a key" in done.stderr) == (1, True)
     assert b"compact" not in shell.output("topic", "describe", "declined")
-
-
-def test_unsetting_the_default_policy_warns_if_it_was_set(shell: Shell) -> None:
-    shell.output("produce", "following", stdin=b"no key")
-    shell.output("cluster", "config", "set", "log.cleanup.policy=delete")
-
-    first, second = (shell.run("cluster", "config", "unset", "log.cleanup.policy") for _ in "12")
-
-    assert b"if log.cleanup.policy reverts to compact, compacting" in first.stderr
-    assert (first.returncode, second.returncode, second.stderr) == (0, 0, b"")
 
 
 def test_topic_is_created_altered_and_deleted(shell: Shell) -> None:

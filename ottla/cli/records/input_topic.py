@@ -11,13 +11,13 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
+from ottla.client.admin.importing import RETENTION_SETTINGS, Import
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
 from ottla.config.topic_settings import KEY_INDEX, has_key_index
 from ottla.model.administration import ConfigResource
-from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
+from ottla.model.errors import InvalidConfigError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
-from ottla.model.wording import as_size, counted, duration
+from ottla.model.wording import counted, duration
 from ottla.record.batch import HEADER_BYTES
 
 SMALL_BYTES: Final = 64 * KIB
@@ -32,7 +32,6 @@ _SETTINGS: Final = (
     SIZE_SETTING,
     KEY_INDEX.key,
     *RETENTION_SETTINGS,
-    "message.timestamp.type",
     "message.timestamp.before.max.ms",
     "message.timestamp.after.max.ms",
 )
@@ -64,17 +63,19 @@ class InputTopic:
         name: str,
         *,
         partitions: int,
+        is_new: bool,
         is_compressed: bool,
         keeps_timestamps: bool,
     ) -> None:
-        """``is_compressed``: the size of records is not known."""
+        """``is_new``: the command has created it. ``is_compressed``: sizes are not known."""
         self._connection = connection
         self._name = name
         self._partitions = partitions
         self._is_compressed = is_compressed
         self._keeps_timestamps = keeps_timestamps
         self._settings: dict[str, str] | None = None
-        self._has_warned_of_age = False
+        self._is_new = is_new
+        self._import: Import | None = None
         self.ignores_partitions = False
         """Whether the partitions in the lines are not used."""
 
@@ -115,17 +116,20 @@ class InputTopic:
                 f"--config {SIZE_SETTING}={size_bytes + SMALL_BYTES}'",
             )
 
-    async def warn_of_size(self, total_bytes: int, *, is_one_partition: bool) -> None:
-        """Warn if the topic does not keep as many bytes as the files have."""
-        if total_bytes <= SMALL_BYTES or self._is_compressed:
-            return
-        limit_bytes = retention_limit(await self._ask_settings(), "retention.bytes")
-        if 0 <= limit_bytes * (1 if is_one_partition else self._partitions) < total_bytes:
-            say(
-                f"Warning: the records have {as_size(total_bytes)}, but topic {self._name} keeps "
-                f"{as_size(limit_bytes)} per partition (retention.bytes), so the brokers may "
-                "delete the first of them within minutes; raise that setting to keep them."
-            )
+    async def check_size(self, total_bytes: int, *, is_one_partition: bool) -> None:
+        """Raise :exc:`InvalidConfigError` unless the topic keeps as many bytes as files have."""
+        if total_bytes > SMALL_BYTES and not self._is_compressed:
+            count = 1 if is_one_partition else self._partitions
+            await self._keep(partition_bytes=total_bytes // count)
+
+    async def _keep(self, *, oldest_ms: int | None = None, partition_bytes: int = 0) -> None:
+        if self._import is None:
+            self._import = Import(self._name, await self._ask_settings(), is_new=self._is_new)
+        if limits := self._import.exceeded_limits(
+            now_ms=time.time_ns() // 1_000_000, oldest_ms=oldest_ms, partition_bytes=partition_bytes
+        ):
+            async with Admin(self._connection.servers, **self._connection.options()) as admin:
+                await self._import.lift(admin, limits, say)
 
     async def _check_timestamps(self, lines: LineRecords) -> None:
         oldest, newest = lines.oldest_ms, lines.newest_ms
@@ -147,16 +151,10 @@ class InputTopic:
                     f"{self._name!r} accepts {duration(int(settings[key]))}; correct the "
                     f"timestamp or its time zone, or raise {key}",
                 )
-        retention_ms = retention_limit(settings, "retention.ms")
-        if 0 <= retention_ms < age_ms and not self._has_warned_of_age:
-            self._has_warned_of_age = True
-            keeps = "keeps" if settings else "by default keeps"
-            say(
-                f"Warning: the record in {lines.unit} {oldest.line:,} is {duration(age_ms)} old, "
-                f"but topic {self._name} {keeps} records for {duration(retention_ms)} "
-                "(retention.ms), so the brokers may delete such records within minutes. To keep "
-                f"them, run 'ottla topic alter {self._name} --config retention.ms=-1' now."
-            )
+        try:
+            await self._keep(oldest_ms=oldest.amount)
+        except InvalidConfigError as error:
+            raise BadLineError(oldest.line, f"cannot be sent: {error}") from None
 
     def _without(self, partition: int) -> str:
         have = counted(self._partitions, "partition")

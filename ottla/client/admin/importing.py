@@ -15,7 +15,12 @@ from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidConfigError, TopicAuthorizationError
 from ottla.model.wording import as_size, duration
 
-SETTINGS: Final = ("cleanup.policy", "message.timestamp.type", "retention.ms", "retention.bytes")
+RETENTION_SETTINGS: Final = (
+    "cleanup.policy",
+    "message.timestamp.type",
+    "retention.ms",
+    "retention.bytes",
+)
 """Those that decide whether imported records are kept."""
 
 
