@@ -132,7 +132,7 @@ def test_min_insync_replicas_is_lowered_with_its_risk_stated(user, cluster):
         "min.insync.replicas is 3",
     ) as advice:
         assert "on only 2 brokers" in advice.remedy
-        advice.follow()
+        advice.follow("--yes")
 
 
 def test_uneven_leaders_are_elected_and_spread(user, cluster):

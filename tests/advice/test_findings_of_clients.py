@@ -146,7 +146,7 @@ def test_hanging_transaction_is_aborted(user, address):
             change=begun_long_ago,
         ) as advice:
             assert "discards its records" in advice.remedy
-            advice.follow()
+            advice.follow("--yes")
 
     assert user.run("consume", "payments", "--from-beginning") == "committed\n"
 

@@ -71,7 +71,7 @@ def test_size_limit_frees_and_deletes_what_it_says(user, tmp_path):
             assert "Space used: topic clicks" in advice.problem
             assert "Group late" in advice.remedy
             eventually(lambda: "retention.bytes=" in page(cluster.brokers[0], "/"))
-            advice.follow()
+            advice.follow("--yes")
             eventually(lambda: disk.free_bytes - free_bytes > 0.9e6 * megabytes(advice.remedy))
 
     stated = int(re.search(r"oldest (\d+) of", advice.remedy)[1])
@@ -139,7 +139,7 @@ def test_finished_jobs_are_deleted_and_unfinished_ones_stay(user, tmp_path):
         with user.resolving(
             "health/disk_remedies.py:_jobs", "topic alter --config", SHORT, changes={"mail"}
         ) as advice:
-            advice.follow()
+            advice.follow("--yes")
 
         assert admin.describe_queue("mail").waiting == 10
 

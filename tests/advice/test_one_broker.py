@@ -127,15 +127,16 @@ def test_retention_is_lifted_for_old_records(user, address, tmp_path):
     assert "1580472000000" in user.run("consume", "old", "--from-beginning", "--format", "%T")
 
 
-def test_file_larger_than_the_retention_is_pointed_out(user, address, tmp_path):
+def test_retention_is_lifted_for_a_large_file(user, address, tmp_path):
     file = tmp_path / "large.log"
     file.write_text("a line\n" * 20_000)
     user.run("topic", "create", "tiny", "--config", "retention.bytes=100kB")
 
-    printed = user.run("produce", "tiny", file)
+    rejected = user.run("produce", "tiny", file, status=1)
+    user.follow("client/admin/importing.py", "topic alter --config", rejected)
 
+    user.run("produce", "tiny", file)
     user.run("topic", "delete", "tiny", "--yes")
-    assert "keeps 100.0 kB per partition" in printed
 
 
 def test_file_with_a_future_timestamp_is_rejected_whole(user, address, tmp_path):

@@ -142,7 +142,7 @@ def test_group_that_tried_the_copy_and_went_back_blocks_until_its_offsets_are_de
     copy.old.commit("billing", copy.topic, 9)
 
     assert "billing" in copy.terminal.run("ottla mirror status", status=1)
-    copy.terminal.run(on_page("delete-offsets").replace("orders", copy.topic))
+    copy.terminal.run(on_page("delete-offsets").replace("orders", f"{copy.topic} --yes"))
 
     eventually(lambda: copy.new.committed("billing") == {place: 9})
     copy.terminal.run(f"ottla mirror status {copy.topic}")

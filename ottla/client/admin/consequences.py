@@ -48,13 +48,6 @@ async def of_altering(
         if POLICY in deleted_configs:
             after = await _default_policy(admin, topic) or policy.default_value
         warnings += _of_policy(f"topic {name}", policy.value, after)
-        if partitions is not None and "compact" in split_list(after):
-            warnings.append(
-                f"topic {name} is compacted, and with {partitions} partitions instead of "
-                f"{len(topic.partitions)} most keys map to another partition. Their old values "
-                "stay where they are: no later value or tombstone replaces them. To avoid that, "
-                f"run 'ottla topic copy {name} NEW_TOPIC --partitions {partitions}'."
-            )
     return warnings
 
 
