@@ -3,7 +3,7 @@
 Without a serializer, bytes are sent as they are, text as UTF-8, and everything else as JSON. A
 consumer's ``key_type`` and ``value_type`` reverse that, and validate each record against the type.
 
-A value that would not arrive identical is left to :mod:`ottla.client.inexact_values`.
+A value that would not arrive identical is left to :mod:`ottla.schemas.codec.second_attempt`.
 """
 
 from __future__ import annotations
@@ -18,24 +18,21 @@ from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
 from ottla.client.errors import QuotedKeyWarning
-from ottla.client.inexact_values import write_again
 from ottla.client.settings import Deserializer, ProducerSettings, Serializer
 from ottla.model.errors import InvalidConfigError
 from ottla.record.builder import Headers
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.json_values import json_reader, unsupported_field, write_json
-from ottla.schemas.codec.losses import tolerating_losses
 from ottla.schemas.codec.numpy_values import without_numpy
 from ottla.schemas.codec.reviewing import write_tolerant_json
+from ottla.schemas.codec.second_attempt import write_again
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""
 
 
-def to_bytes(
-    name: str, content: object, serializer: Serializer | None, *, is_strict: bool = False
-) -> bytes | None:
+def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes | None:
     """Return the bytes of a key or a value; null stays null.
 
     Raises :exc:`TypeError`, naming ``name``, if it cannot be converted. What the serializer raises
@@ -56,7 +53,7 @@ def to_bytes(
     try:
         return write_json(made, is_key=name == "key")
     except Exception as error:  # noqa: BLE001 -- reading it back runs the application's validators
-        return _inexact_json(name, made, error, is_strict=is_strict)
+        return _inexact_json(name, made, error)
 
 
 def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
@@ -66,7 +63,7 @@ def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
         return key.encode()
     if serializer is None and type(key) is bytes:
         return key
-    made = to_bytes("key", key, serializer, is_strict=settings.strict_values)
+    made = to_bytes("key", key, serializer)
     is_json = serializer is None and not isinstance(key, bytes | bytearray | memoryview)
     if not (is_json and made and made.startswith(b'"')) or settings.plain_keys is False:
         return made
@@ -83,12 +80,11 @@ def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
     return made
 
 
-def _inexact_json(name: str, content: object, rejection: Exception, *, is_strict: bool) -> bytes:
+def _inexact_json(name: str, content: object, rejection: Exception) -> bytes:
     exact = partial(write_json, is_key=name == "key")
-    tolerant = None if is_strict else partial(write_tolerant_json, is_key=name == "key")
-    source = f"a {name} of type {type(content).__qualname__}"
+    tolerant = partial(write_tolerant_json, is_key=name == "key")
     try:
-        return write_again(content, rejection, source, exact, tolerant)
+        return write_again(content, rejection, exact, tolerant)
     except SchemaMismatchError as error:
         raise TypeError(f"{name} cannot be sent as JSON: {error}") from None
     except TypeError as error:
@@ -97,8 +93,7 @@ def _inexact_json(name: str, content: object, rejection: Exception, *, is_strict
             if protobuf_class(type(content))
             else f"convert it, or give the producer a {name}_serializer"
         )
-        with tolerating_losses():
-            field = unsupported_field(without_numpy(content))
+        field = unsupported_field(without_numpy(content))
         reason = f"field {field}: {error}" if field else error
         raise TypeError(f"{name} cannot be sent as JSON: {reason}; {remedy}") from None
 

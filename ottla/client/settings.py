@@ -148,7 +148,6 @@ class ProducerOptions(SchemaOptions, total=False):
     key_schema: SchemaFormat
     value_schema: SchemaFormat
     declare_types: bool
-    strict_values: bool
     plain_keys: bool | None
     allow_auto_create_topics: bool
 
@@ -416,11 +415,6 @@ class ProducerSettings(SchemaSettings):
     declare_types: bool = False
     """Whether a class or dictionary that is sent as JSON, without a schema or a serializer, gets a
     header that tells [tables](tables.md#writing) which of its strings are decimals, times or text.
-    """
-
-    strict_values: bool = False
-    """Whether to reject every key and value that [would not arrive identical](values.md), such as
-    NaN in JSON. Otherwise a loss is logged once per field.
     """
 
     plain_keys: bool | None = None

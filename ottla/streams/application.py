@@ -38,7 +38,6 @@ from ottla.streams.schemas import (
     SchemaDeserializer,
     Schemas,
     SchemaSerializer,
-    StrictJSONSerializer,
 )
 from ottla.streams.topics import ClusterTopics, with_key_index
 from ottla.streams.windows import WindowCloser, times_of
@@ -81,15 +80,13 @@ class Application(QuixApplication):
         consumer_extra_config: dict[str, Any] | None = None,
         producer_extra_config: dict[str, Any] | None = None,
         schema_registry: str | SchemaRegistry | None = None,
-        strict_values: bool = False,
         **settings: Any,
     ) -> None:
         """Take the arguments of Quix Streams' ``Application``.
 
         ``consumer_group`` names the application, its state and its internal topics. ``profile``
         says how to reach the brokers, and as whom; an address outranks its own.
-        ``schema_registry`` is another registry than the cluster's. ``strict_values`` rejects
-        results that would lose something, such as NaN in JSON.
+        ``schema_registry`` is another registry than the cluster's.
         """
         chosen = load_profile(profile) if broker_address is None else None
         if not isinstance(broker_address, ConnectionConfig):
@@ -110,8 +107,8 @@ class Application(QuixApplication):
             **{**DEFAULTS, **settings},
         )
         kafka = self.config.broker_address.as_librdkafka_dict()
-        self._schemas = Schemas(schema_registry, chosen, kafka, strict_values=strict_values)
-        self._json = StrictJSONSerializer() if strict_values else CheckedJSONSerializer()
+        self._schemas = Schemas(schema_registry, chosen, kafka)
+        self._json = CheckedJSONSerializer()
 
     @property
     def schema_registry(self) -> SchemaRegistryClientConfig:

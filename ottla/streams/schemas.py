@@ -29,7 +29,6 @@ from quixstreams.models import (
     Serializer,
 )
 
-from ottla.client.inexact_values import write_again
 from ottla.client.loop_thread import LoopThread
 from ottla.client.profile import LOCAL_BOOTSTRAP, Profile
 from ottla.client.schemas.errors import (
@@ -46,6 +45,7 @@ from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
 from ottla.schemas.codec.json_values import check_untyped, encode
 from ottla.schemas.codec.reviewing import review_json
+from ottla.schemas.codec.second_attempt import write_again
 from ottla.streams import _digits
 
 T = TypeVar("T")
@@ -70,14 +70,11 @@ class Schemas:
         given: str | SchemaRegistry | None,
         profile: Profile | None,
         kafka: Mapping[str, Any],
-        *,
-        strict_values: bool = False,
     ) -> None:
         """``profile`` is the one that chose the brokers; ``kafka`` is librdkafka's connection."""
         self._given = given
         self._profile = profile
         self._kafka = kafka
-        self._is_strict = strict_values
 
     @cached_property
     def registry(self) -> SchemaRegistry:
@@ -109,7 +106,6 @@ class Schemas:
                 schema_registry=self.registry,
                 key_schema="latest",
                 value_schema="latest",
-                strict_values=self._is_strict,
             )
         )
 
@@ -157,18 +153,16 @@ class SchemaDeserializer(Deserializer):
 
 
 class CheckedJSONSerializer(JSONSerializer):
-    """Warns of NaN and infinity, which the JSON of Quix Streams turns into null."""
-
-    _is_strict = False
+    """Rejects infinity, which the JSON of Quix Streams turns into null."""
 
     def __call__(self, value: object, ctx: SerializationContext) -> bytes:
         try:
             return self._exact(ctx, value)
         except Exception as rejection:  # noqa: BLE001 -- the application's validators have run
             exact = partial(self._exact, ctx)
-            tolerant = None if self._is_strict else partial(self._tolerant, ctx)
+            tolerant = partial(self._tolerant, ctx)
             try:
-                return write_again(value, rejection, f"topic {ctx.topic}", exact, tolerant)
+                return write_again(value, rejection, exact, tolerant)
             except (SchemaMismatchError, TypeError) as error:
                 raise SerializationError(f"the data cannot be sent as JSON: {error}") from error
 
@@ -185,12 +179,6 @@ class CheckedJSONSerializer(JSONSerializer):
             text = encode(value)
         review_json(value, text)
         return text
-
-
-class StrictJSONSerializer(CheckedJSONSerializer):
-    """The serializer ``"json"`` with ``strict_values``."""
-
-    _is_strict = True
 
 
 class SchemaSerializer(Serializer):

@@ -13,7 +13,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ottla.model.errors import InvalidRecordError
-from ottla.schemas.codec.losses import are_losses_tolerated, lose
 
 _Spellings = dict[str, str]
 """The JSON for NaN and infinity, by Arrow's text; empty if they are a loss."""
@@ -104,7 +103,7 @@ def _texts(array: Any, path: str, nan: _Spellings) -> Any:
         texts = _joined("[", _listed(array, items), "]")
     else:
         try:
-            texts = _scalars(array, path, nan)
+            texts = _scalars(array, nan)
         except (pa.ArrowInvalid, pa.ArrowNotImplementedError, ValueError, OverflowError) as error:
             raise UnwritableValueError(
                 f"column {path!r} of type {kind} cannot be written as JSON: {error}; convert it "
@@ -130,13 +129,13 @@ def _listed(lists: Any, items: Any) -> Any:
     return pc.binary_join(pa.LargeListArray.from_arrays(offsets, items), pa.scalar(",", _TEXT))
 
 
-def _scalars(array: Any, path: str, nan: _Spellings) -> Any:
+def _scalars(array: Any, nan: _Spellings) -> Any:
     kind, types = array.type, pa.types
     if types.is_string(kind) or types.is_large_string(kind):
         array.validate(full=True)
         return _quoted(array.cast(_TEXT))
     if types.is_floating(kind):
-        return _floats(array, path, nan)
+        return _floats(array, nan)
     if any(is_a(kind) for is_a in (types.is_integer, types.is_decimal, types.is_boolean)):
         return array.cast(_TEXT)
     if types.is_timestamp(kind) or types.is_date(kind) or types.is_time(kind):
@@ -153,15 +152,12 @@ def _scalars(array: Any, path: str, nan: _Spellings) -> Any:
     return _encoded(array)
 
 
-def _floats(array: Any, path: str, nan: _Spellings) -> Any:
+def _floats(array: Any, nan: _Spellings) -> Any:
     array = array.cast(pa.float32()) if pa.types.is_float16(array.type) else array
     # A reader would take "1" for an integer.
     texts = pc.replace_substring_regex(array.cast(_TEXT), r"^(-?\d+)$", r"\1.0")
     if pc.all(pc.is_finite(array), min_count=0).as_py():
         return texts
-    if not nan and are_losses_tolerated():
-        lose(path, "JSON has no NaN or infinity, so null is sent")
-        nan = dict.fromkeys(_QUOTED, "null")
     if not nan:
         raise pa.ArrowInvalid("it has NaN or infinity, which nan_as_null=True sends as null")
     for word, spelling in nan.items():

@@ -16,7 +16,6 @@ import pyarrow.compute as pc
 from ottla.client import blocking
 from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
 from ottla.client.errors import RecordsFailedError
-from ottla.client.inexact_values import logging_losses
 from ottla.client.loop_thread import LoopThread
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
@@ -93,8 +92,7 @@ def write(
         schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
             ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
         message: the Protobuf message of the values; by default, the schema's first.
-        nan_as_null: whether to write null for NaN and infinity without a warning, also with a
-            schema or ``strict_values``.
+        nan_as_null: whether to write null for NaN and infinity, which JSON cannot represent.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: a producer's settings. With ``transactional_id``, all rows are written or none.
             ``declare_types`` is true by default here.
@@ -121,9 +119,8 @@ def write(
         integers=integers,
     )
     count, oldest_ms = 0, time.time_ns() // 1_000_000
-    losses = nullcontext() if settings.strict_values else logging_losses(f"topic {topic}")
     with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
-        with losses, pa.ipc.new_stream(spool, _RECORDS) as writer:
+        with pa.ipc.new_stream(spool, _RECORDS) as writer:
             for some in rows:
                 records = _records(some, keys, values, first_row=count)
                 if timestamp is not None and timestamp in tabular.RECORD_COLUMNS:
@@ -166,7 +163,7 @@ def _encoders(
 ) -> _Encoders:
     async def load() -> _Encoders:
         registry = registry_of(settings)
-        encoder = partial(json_encoder, registry, is_strict=settings.strict_values)
+        encoder = partial(json_encoder, registry)
         keys = values = None
         with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
             values = await encoder("value", f"{topic}-value", message=message)

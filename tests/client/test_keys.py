@@ -190,29 +190,19 @@ async def test_typed_key_finds_the_record_of_a_producer(cluster):
         await producer.send_and_wait(TOPIC, Order(8), key={"id": 7})
     async with Keys(TOPIC, cluster.address, key_type=Order, value_type=Order) as keys:
         found = await keys.get(Order(7))
-        await keys.put(Order(7), "text")
+        async with Keys(TOPIC, cluster.address) as untyped:
+            await untyped.put(Order(7), "text")
         with pytest.raises(DeserializationError, match="value_type"):
             await keys.get(Order(7))
 
     assert (found.key, found.value) == (Order(7), Order(8))
 
 
-async def test_value_that_get_cannot_read_is_written_with_one_warning(cluster, caplog):
-    await cluster.create("warned")
-    async with Keys("warned", cluster.address, value_type=dict) as keys:
-        await keys.put("a", {"fits": 1})
-        await keys.delete("a")
-        assert "value_type" not in caplog.text
-        await keys.append("a", [[1], [2]])
-
-    assert caplog.text.count("does not match key_type or value_type") == 1
-
-
 @pytest.mark.parametrize("types", [{"value_type": dict}, {"key_type": int}])
-async def test_strict_values_reject_a_record_that_get_cannot_read(cluster, keys, key, types):
-    async with Keys(TOPIC, cluster.address, strict_values=True, **types) as strict:
+async def test_record_that_get_cannot_read_is_rejected(cluster, keys, key, types):
+    async with Keys(TOPIC, cluster.address, **types) as typed:
         with pytest.raises(TypeError, match="was not written"):
-            await strict.put(key, [1])
+            await typed.put(key, [1])
 
     assert await keys.get(key) is None
 

@@ -158,26 +158,22 @@ def test_application_finds_the_registry(broker, topic, address, tmp_path):
         assert {consumer.getone().value.id for _ in range(2)} == {7, 8}
 
 
-def test_json_sends_nan_as_null_with_one_warning(broker, topic, tmp_path, caplog):
+def test_json_sends_nan_as_null(broker, topic, tmp_path):
     app = Application(broker.kafka_address, consumer_group=topic, state_dir=tmp_path)
     send(broker, topic, {})
     defined = app.topic(topic)
 
-    for _ in range(2):
-        assert defined.serialize(value={"celsius": float("nan")}).value == b'{"celsius":null}'
-    assert caplog.text.count("field 'celsius'") == 1
+    assert defined.serialize(value={"celsius": float("nan")}).value == b'{"celsius":null}'
     assert defined.serialize(value=[date(2026, 1, 31)]).value == b'["2026-01-31"]'
 
 
-def test_json_keeps_large_integers_and_rejects_nan_if_strict(broker, topic, tmp_path):
-    app = Application(
-        broker.kafka_address, consumer_group=topic, state_dir=tmp_path, strict_values=True
-    )
+def test_json_keeps_large_integers_and_rejects_infinity(broker, topic, tmp_path):
+    app = Application(broker.kafka_address, consumer_group=topic, state_dir=tmp_path)
     send(broker, topic, {})
     defined = app.topic(topic)
     context = SerializationContext(topic, "value")
 
     assert defined._value_deserializer(b"[%d]" % (2**64 + 1), context) == [2**64 + 1]
     assert defined.serialize(value={"celsius": None}).value == b'{"celsius":null}'
-    with pytest.raises(SerializationError, match="field celsius: JSON has no nan"):
-        defined.serialize(value={"celsius": float("nan")})
+    with pytest.raises(SerializationError, match="field celsius: JSON has no inf"):
+        defined.serialize(value={"celsius": float("inf")})

@@ -339,15 +339,11 @@ def test_nan_is_sent_as_null_or_skipped_as_the_error_advises(topic, file):
     assert topic.values() == [{"n": 1, "x": [None]}] * 2 + [{"n": 1}]
 
 
-def test_nan_is_null_with_a_warning_unless_values_are_strict(topic, caplog):
+def test_write_rejects_nan_like_the_command(topic):
     table = pa.table({"celsius": [float("nan")]})
 
     with pytest.raises(tables.UnwritableValueError, match="celsius"):
-        topic.write(table, strict_values=True)
-    topic.write(table)
-
-    assert topic.values() == [{"celsius": None}]
-    assert caplog.text.count("field 'celsius'") == 1
+        topic.write(table)
 
 
 PARTS = {"city": ["a/b ü=%", None], "year": [9, 10], "day": [date(2026, 1, 31)] * 2, "n": [1, 2]}
@@ -418,7 +414,7 @@ def test_table_that_was_read_from_protobuf_is_written_back(servers, topic, messa
 def test_integers_that_pandas_has_beside_a_gap_arrive_as_integers(topic, kind, schema):
     topic.register(schema, kind=kind)
 
-    topic.write(pd.DataFrame({"id": [5, None]}), strict_values=True)
+    topic.write(pd.DataFrame({"id": [5, None]}))
 
     read = tables.read(topic.name, bootstrap_servers=topic.servers)["id"]
     assert (read.type, read.to_pylist()) == (pa.int64(), [5, None])

@@ -6,7 +6,7 @@ from dataclasses import InitVar, dataclass, field, make_dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import Enum, IntFlag, StrEnum
-from typing import Annotated, Any, Generic, Literal, NewType, TypeVar
+from typing import Annotated, Generic, Literal, NewType, TypeVar
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -205,11 +205,8 @@ async def test_equal_value_of_another_class_arrives_as_the_declared_one(value, a
         holding(Refund, Charge(1)),
         holding(int, "5"),
         holding(str, None),
-        holding(float, 2**53 + 1),
-        holding(dict[str, Any], {"at": AT}),
         holding(dict[int | str, int], {1: 1, "1": 2}),
         holding(Annotated[int, msgspec.Meta(ge=0)], -1),
-        holding(complex | None, None),
         model_holding(pydantic.SecretStr, "secret"),
         Price(cents=5),
         Account(cents=5),
@@ -230,7 +227,9 @@ async def test_value_that_would_change_is_rejected_with_its_field(value, schema)
 )
 async def test_classes_with_the_same_fields_need_avro_or_a_tag(value):
     assert_same(await Topic().round_trip(value, "avro"), value)
-    with pytest.raises(TypeError, match=r"field cents: Charge.* the same fields"):
+    with pytest.raises(
+        TypeError, match=r"field cents: (Charge.* the same fields|.* as ChargeModel)"
+    ):
         await Topic().send(value)
 
 
@@ -255,14 +254,14 @@ class ImportedCharge(pydantic.BaseModel):
 async def test_model_is_sent_beside_a_twin_that_pydantic_cannot_read():
     value = model_holding(ImportedCharge | ChargeModel, ChargeModel(cents=1))
 
-    assert_same(await Topic(is_strict=False).round_trip(value, "json"), value)
+    assert_same(await Topic().round_trip(value, "json"), value)
 
 
 async def test_twin_that_pydantic_cannot_read_is_rejected():
     value = model_holding(ImportedCharge | ChargeModel, ImportedCharge(amount=1))
 
     with pytest.raises(SchemaMismatchError, match="would arrive as ChargeModel"):
-        await Topic(is_strict=False).send(value, "json")
+        await Topic().send(value, "json")
 
 
 async def test_readers_union_does_not_guess_between_such_twins():
@@ -277,16 +276,16 @@ async def test_readers_union_does_not_guess_between_such_twins():
     [
         {"cents": [math.inf]},
         {"cents": {1: "a", "1": "b"}},
-        [holding(float | None, math.nan)],
+        [holding(float, math.nan)],
         model_holding(float | None, math.inf),
-        Envelope({"cents": math.nan}),
-        make_dataclass("Unresolved", [("cents", "Missing")])(math.nan),
+        Envelope({"cents": math.inf}),
+        make_dataclass("Unresolved", [("cents", "Missing")])(math.inf),
     ],
     ids=repr,
 )
-def test_strict_json_rejects_what_no_reader_could_restore(value):
+def test_json_rejects_what_no_reader_could_restore(value):
     with pytest.raises(TypeError, match="cents"):
-        to_bytes("value", value, None, is_strict=True)
+        to_bytes("value", value, None)
 
 
 @pytest.mark.parametrize(

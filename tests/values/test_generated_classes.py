@@ -2,12 +2,14 @@
 
 import io
 import json
+from typing import Any
 
 import fastavro
 import pytest
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 
-from tests.values.classes import Classes
+from ottla.schemas.codec.json_values import field_names
+from tests.values.classes import AWKWARD, Classes
 from tests.values.topic import (
     CONFLUENT,
     CONTEXT,
@@ -31,6 +33,25 @@ def through_fastavro(topic):
         return content[:5] + output.getvalue()
 
     return relay
+
+
+def assert_alike(read, sent):
+    """Allow the documented differences: null for NaN, equal numbers, and untyped parts."""
+    if any(sent is each for each in AWKWARD[Any] + AWKWARD[dict[str, Any]]):
+        return
+    if names := field_names(type(sent)):
+        assert type(read) is type(sent)
+        pairs = [(getattr(read, name), getattr(sent, name)) for name in names]
+    elif isinstance(sent, dict) and sent.keys() == read.keys():
+        pairs = [(read[key], sent[key]) for key in sent]
+    elif isinstance(sent, list | tuple):
+        pairs = zip(read, sent, strict=True)
+    else:
+        pairs = []
+        if read != sent and not (isinstance(sent, set) and sent == set(read)):
+            assert_same(read, sent)
+    for pair in pairs:
+        assert_alike(*pair)
 
 
 def through_confluent(topic):
@@ -67,7 +88,7 @@ async def test_awkward_value_arrives_or_is_rejected(schema):
                 content = await topic.send(value, schema)
             except REJECTIONS:
                 continue
-            assert_same(await topic.read(content, kind.annotation), value)
+            assert_alike(await topic.read(content, kind.annotation), value)
             sent += 1
         return sent
 

@@ -1,4 +1,4 @@
-"""A loss is logged once per field, a different value is rejected, and numpy's values are sent."""
+"""A value is rounded as declared, a different value is rejected, and numpy's values are sent."""
 
 import dataclasses
 import math
@@ -18,7 +18,6 @@ import pydantic
 import pytest
 
 from ottla.client import SchemaMismatchError
-from ottla.client.inexact_values import FIELDS_MAX
 from ottla.client.producer.declaring import serialized
 from ottla.client.schemas.json_encoding import json_encoder
 from ottla.client.serialization import to_bytes
@@ -32,13 +31,11 @@ from tests.values.topic import Topic
 MILLIS = {"type": "long", "logicalType": "timestamp-millis"}
 MICROS = {"type": "long", "logicalType": "timestamp-micros"}
 FINE = pd.Timestamp(MOMENT) + pd.Timedelta(1)
-_numbers = count()
 
 
 @pytest.fixture
 def field():
-    """A name of which this process has not warned yet."""
-    return f"f{next(_numbers)}"
+    return "reading"
 
 
 def record(name="R", **fields):
@@ -52,8 +49,8 @@ def descriptor(text):
     return checks.serialize(ResolvedSchema(Schema(SchemaType.PROTOBUF, text)))
 
 
-async def send(value, field, form=None, kind=None, *, is_strict=False):
-    topic = Topic(is_strict=is_strict)
+async def send(value, field, form=None, kind=None):
+    topic = Topic()
     schemas = {
         "AVRO": record(**{field: kind}),
         "PROTOBUF": f'syntax = "proto3"; {IMPORTS} message R {{ {kind} {field} = 1; }}',
@@ -68,29 +65,56 @@ async def send(value, field, form=None, kind=None, *, is_strict=False):
 @pytest.mark.parametrize(
     ("form", "kind", "annotation", "given", "nearest"),
     [
-        (None, None, float, math.nan, None),
-        ("JSON", None, list[float], [math.inf, math.nan], [None, None]),
-        (None, None, datetime, FINE, MOMENT),
-        ("AVRO", MICROS, datetime, FINE, MOMENT),
+        (None, None, float | None, math.nan, None),
+        ("JSON", None, list[Any], [1.5, math.nan], [1.5, None]),
         ("AVRO", ["null", MILLIS], datetime, MOMENT, MOMENT.replace(microsecond=0)),
         ("AVRO", "double", float, 2**53 + 1, 2**53),
         ("AVRO", ["null", "string"], str | None, math.nan, None),
         ("PROTOBUF", "double", Decimal, Decimal(1) / 3, 1 / 3),
-        ("PROTOBUF", "string", str | None, None, ""),
-        ("PROTOBUF", "google.protobuf.Timestamp", datetime, FINE, MOMENT),
         ("PROTOBUF", "google.protobuf.Struct", dict, {"a": math.nan}, {"a": None}),
     ],
 )
-async def test_loss_is_logged_once_or_rejected_if_strict(
-    *, form, kind, annotation, given, nearest, is_class, field, caplog
+async def test_declared_precision_rounds_and_nan_is_null_where_that_is_allowed(
+    *, form, kind, annotation, given, nearest, is_class, field
 ):
-    build = make_dataclass("R", [(field, annotation)]) if is_class else type(field, (dict,), {})
-    value, expected = build(**{field: given}), await send({field: nearest}, field, form, kind)
+    build = make_dataclass("R", [(field, annotation)]) if is_class else dict
 
-    assert [await send(value, field, form, kind) for _ in range(2)] == [expected] * 2
-    assert [field in message for message in caplog.messages] == [True]
+    sent = await send(build(**{field: given}), field, form, kind)
+    assert sent == await send({field: nearest}, field, form, kind)
+
+
+@pytest.mark.parametrize("is_class", [False, True])
+@pytest.mark.parametrize(
+    ("form", "kind", "annotation", "given"),
+    [
+        (None, None, float | None, math.inf),
+        ("JSON", None, list[float], [-math.inf]),
+        (None, None, datetime, FINE),
+        ("AVRO", MICROS, datetime, FINE),
+        ("AVRO", MILLIS, float, 1_700_000_000.0),
+        ("AVRO", ["null", "string"], str | None, math.inf),
+        ("PROTOBUF", "string", str | None, None),
+        ("PROTOBUF", "google.protobuf.Timestamp", datetime, FINE),
+        ("PROTOBUF", "google.protobuf.Struct", dict, {"a": math.inf}),
+    ],
+)
+async def test_any_other_loss_is_rejected(*, form, kind, annotation, given, is_class, field):
+    build = make_dataclass("R", [(field, annotation)]) if is_class else dict
+
     with pytest.raises((TypeError, SchemaMismatchError), match=field):
-        await send(value, field, form, kind, is_strict=True)
+        await send(build(**{field: given}), field, form, kind)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "given"),
+    [(float, math.nan), (str, None), (int, "seven"), (int, 1.5), (list[str], [None]), (Size, 99)],
+)
+@pytest.mark.parametrize("schema", [None, "json"])
+@pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
+async def test_value_that_its_class_cannot_read_is_rejected(annotation, given, schema, field):
+    for build in builders(**{field: annotation}):
+        with pytest.raises((TypeError, SchemaMismatchError), match=field):
+            await Topic().send(build(**{field: given}), schema)
 
 
 @pytest.mark.parametrize("annotation", [Any, dict, dict[str, Any]])
@@ -103,53 +127,38 @@ def test_free_form_field_is_sent_like_the_dictionary_alone(annotation, field, ca
     assert not caplog.messages
 
 
-def test_warning_names_the_field_but_not_its_value(field, caplog):
+def test_field_that_the_model_excludes_is_rejected_unless_it_has_its_default(field):
     model = pydantic.create_model("R", **{field: (str, pydantic.Field("", exclude=True))})
 
-    assert to_bytes("value", model(**{field: "sesame"}), None) == b"{}"
-    assert field in caplog.text
-    assert "sesame" not in caplog.text
+    assert to_bytes("value", model(), None) == b"{}"
+    with pytest.raises(TypeError, match=f"field {field}: the model excludes it") as raised:
+        to_bytes("value", model(**{field: "sesame"}), None)
+    assert "sesame" not in str(raised.value)
 
 
 @pytest.mark.parametrize("default", [None, 0])
-async def test_untyped_field_that_the_schema_lacks_is_omitted_with_a_warning(
-    default, field, caplog
-):
+async def test_field_that_the_schema_lacks_is_rejected_unless_it_has_its_default(default, field):
     cls = msgspec.defstruct("R", [("x", int), (field, Any, default)], omit_defaults=True)
 
-    assert await send(cls(1, 2), "x", "AVRO", "int") == await send(cls(1), "x", "AVRO", "int")
-    assert [field in message for message in caplog.messages] == [True]
+    assert await send(cls(1), "x", "AVRO", "int")
+    with pytest.raises(SchemaMismatchError, match=f"field {field}: the schema lacks it"):
+        await send(cls(1, 2), "x", "AVRO", "int")
 
 
-async def test_entries_of_a_field_that_the_schema_lacks_are_rejected():
-    cls = msgspec.defstruct("R", [("x", int), ("more", dict[str, Any], {})], omit_defaults=True)
-
-    with pytest.raises(SchemaMismatchError, match=r"field more: .* would arrive as"):
-        await send(cls(1, {"a": 2}), "x", "AVRO", "int")
-
-
-def test_field_that_the_class_stamps_itself_is_sent_with_a_warning(field, caplog):
+def test_field_that_a_reader_would_stamp_again_is_rejected(field):
     stamps = count()
     hook = {"__post_init__": lambda self: setattr(self, field, next(stamps))}
     cls = make_dataclass("R", [(field, int, dataclasses.field(init=False))], namespace=hook)
 
-    assert to_bytes("value", cls(), None) == b'{"%s":0}' % field.encode()
-    assert field in caplog.text
-
-
-def test_warnings_are_bounded(field, caplog):
-    readings = make_dataclass(field, [("by_sensor", dict)])
-    for number in range(2 * FIELDS_MAX):
-        to_bytes("value", readings({str(number): math.nan}), None)
-
-    assert len(caplog.messages) == FIELDS_MAX
+    with pytest.raises(TypeError, match=f"field {field}: a reader would compute another value"):
+        to_bytes("value", cls(), None)
 
 
 @pytest.mark.parametrize(("annotation", "value"), DIFFERENT)
-@pytest.mark.parametrize("note", ["", None])
+@pytest.mark.parametrize("note", [1.5, math.nan])
 def test_different_value_is_rejected_also_beside_a_tolerated_one(annotation, value, note):
     with pytest.raises(TypeError, match="field y"):
-        to_bytes("value", make_dataclass("R", [("x", str), ("y", annotation)])(note, value), None)
+        to_bytes("value", make_dataclass("R", [("x", Any), ("y", annotation)])(note, value), None)
 
 
 @pytest.mark.parametrize(
@@ -163,7 +172,7 @@ def test_different_value_is_rejected_also_beside_a_tolerated_one(annotation, val
     ],
 )
 async def test_different_value_is_rejected_beside_a_rounded_one(annotation, value, kind):
-    topic = Topic(is_strict=False)
+    topic = Topic()
     topic.register(record(x=MILLIS, y=kind))
     cls = make_dataclass("R", [("x", datetime), ("y", annotation)])
 
@@ -179,17 +188,14 @@ async def test_secret_in_a_dictionary_is_rejected(form):
 
 async def test_value_that_violates_its_own_json_schema_is_rejected():
     with pytest.raises(SchemaMismatchError, match="cents"):
-        await Topic(is_strict=False).send(Payment(None), "json")
+        await Topic().send(Payment(None), "json")
 
 
-async def test_json_input_is_rounded_unless_strict(field, caplog):
+async def test_json_input_is_rounded_to_its_declared_precision(field):
     topic, text = Topic(), b'{"%s": "1970-01-01T00:00:00.0019Z"}' % field.encode()
     topic.register(record(**{field: MILLIS}))
 
     assert (await json_encoder(topic.registry, "value", "t-value")).encode(text)[5:] == b"\2"
-    assert field in caplog.text
-    with pytest.raises(ValueError, match="whole milliseconds"):
-        (await json_encoder(topic.registry, "value", "t-value", is_strict=True)).encode(text)
 
 
 @pytest.mark.parametrize(
@@ -228,7 +234,7 @@ async def test_numpy_and_pandas_values_are_sent_like_pythons(
 ):
     for build in (dict, *builders(**{field: annotation})):
         for where in [(), ("JSON",), ("AVRO", avro), ("PROTOBUF", protobuf)]:
-            sent = await send(build(**{field: given}), field, *where, is_strict=True)
+            sent = await send(build(**{field: given}), field, *where)
             assert sent == await send({field: plain}, field, *where)
     assert not caplog.messages
 

@@ -81,13 +81,8 @@ def of(annotation, name="R"):
 @pytest.mark.parametrize(
     ("kind", "value"),
     [
-        (MILLIS, AT.replace(microsecond=1)),
         (MILLIS, AT.replace(tzinfo=None)),
-        ({"type": "long", "logicalType": "timestamp-micros"}, "2026-01-31T12:00:00.0000001Z"),
-        ("double", 2**53 + 1),
-        ("double", Decimal("0.12345678901234567890")),
-        ("float", 2**24 + 1),
-        ("float", 1e-60),
+        ("float", 1e39),
         ("int", 2**31),
         ("long", 2**63),
         ({"type": "map", "values": "int"}, {1: 1, "1": 2}),
@@ -107,7 +102,6 @@ async def test_value_that_avro_cannot_hold_is_rejected_with_its_field(kind, valu
     ("kind", "value"),
     [
         ("DOUBLE", None),
-        ("DOUBLE", 2**53 + 1),
         ("FLOAT", 1e300),
         ("INT64", 2**63),
         ("UINT32", -1),

@@ -7,7 +7,6 @@ import math
 import os
 import random
 from datetime import datetime
-from functools import partial
 
 import msgspec
 import pydantic
@@ -73,12 +72,10 @@ class _ConfluentRegistry(SchemaRegistryClient):
 
 
 class Topic(Subjects):
-    """The topic ``t``. Without ``is_strict``, it also works with the code of earlier releases."""
+    """The topic ``t``."""
 
-    def __init__(self, *, is_strict=True):
+    def __init__(self):
         super().__init__()
-        self._options = {"strict_values": True} if is_strict else {}
-        self._to_bytes = partial(to_bytes, is_strict=True) if is_strict else to_bytes
         self.registry = _Registry(self)
         self.confluent = _ConfluentRegistry(self)
         self._lookups = SchemaLookups(ConsumerSettings(schema_registry=self.registry))
@@ -90,9 +87,7 @@ class Topic(Subjects):
 
     def writer(self, schema):
         if schema not in self._writers:
-            settings = ProducerSettings(
-                schema_registry=self.registry, value_schema=schema, **self._options
-            )
+            settings = ProducerSettings(schema_registry=self.registry, value_schema=schema)
             self._writers[schema] = SchemaWriter(settings)
         return self._writers[schema]
 
@@ -105,7 +100,7 @@ class Topic(Subjects):
     async def send(self, value, schema=None):
         if schema is not None:
             _, value = await self.writer(schema).encode("t", None, value)
-        return self._to_bytes("value", value, None)
+        return to_bytes("value", value, None)
 
     async def read(self, content, kind):
         while True:

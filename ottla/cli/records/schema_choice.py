@@ -24,7 +24,6 @@ class SchemaChoice:
     version: int | None = None
     message: str | None = None
     registry_url: str | None
-    is_strict: bool = False
 
     @property
     def parts(self) -> tuple[str, ...]:
@@ -63,12 +62,6 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
         help="Like --schema, with this Protobuf message.  [default: the schema's first]",
     )
     @key_schema_option
-    @click.option(
-        "--strict-values",
-        is_flag=True,
-        help="With a schema: reject a number or time with more digits than its field has, instead "
-        "of rounding it with a warning.",
-    )
     @schema_registry_option
     @functools.wraps(function)
     def with_schemas(
@@ -78,7 +71,6 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
         schema_version: int | None,
         message: str | None,
         has_key_schema: bool,
-        strict_values: bool,
         schema_registry: str | None,
         **others: Any,  # noqa: ANN401 -- click's
     ) -> R:
@@ -89,8 +81,6 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
             source = click.get_current_context().get_parameter_source("schema_registry")
             if source is ParameterSource.COMMANDLINE:
                 raise click.UsageError("--schema-registry needs --schema or --key-schema")
-            if strict_values:
-                raise click.UsageError("--strict-values needs --schema or --key-schema")
             return function(schemas=None, **others)
         schemas = SchemaChoice(
             key_subject=f"{topic}-key" if has_key_schema else None,
@@ -98,7 +88,6 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
             version=schema_version,
             message=message,
             registry_url=schema_registry,
-            is_strict=strict_values,
         )
         return function(schemas=schemas, **others)
 

@@ -23,7 +23,7 @@ async def load_encoding(
 ) -> tuple[Encode, ColumnTypes]:
     """Fetch the schemas; return the function that encodes a record, and the types of columns."""
     registry = open_registry(connection, choice.registry_url)
-    encoder = partial(_encoder, registry, is_strict=choice.is_strict)
+    encoder = partial(_encoder, registry)
     key = await encoder("key", choice.key_subject)
     value = await encoder("value", choice.value_subject, choice.version, choice.message)
     # A copied header would outrank the new prefix.
@@ -52,13 +52,11 @@ async def _encoder(
     subject: str | None,
     version: int | None = None,
     message: str | None = None,
-    *,
-    is_strict: bool,
 ) -> JsonEncoder | None:
     if subject is None:
         return None
     try:
-        return await json_encoder(registry, part, subject, version, message, is_strict=is_strict)
+        return await json_encoder(registry, part, subject, version, message)
     except SchemaNotFoundError:
         wanted = "no schema" if version is None else f"no version {version}"
         raise CommandError(

@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypeVar, Unpack, overloa
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError, DeserializationError
-from ottla.client.inexact_values import warn_once
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
 from ottla.client.keys.settings import KeysOptions, KeysSettings, UntypedKeysOptions
@@ -486,16 +485,14 @@ class Keys(Generic[Key, Value]):
             await self._check_readable(added)
 
     async def _check_readable(self, record: types_pb2.Record) -> None:
-        """Report a record for which :meth:`get` would raise :exc:`DeserializationError`."""
+        """Reject a record for which :meth:`get` would raise :exc:`DeserializationError`."""
         try:
             await self._record(record, 0, "")
         except DeserializationError as error:
-            reason = f"it does not match key_type or value_type: {error.__cause__}"
-            if self._settings.strict_values:
-                raise TypeError(
-                    f"the record of key {shown_key(record.key)} was not written, because {reason}"
-                ) from None
-            warn_once(f"a record for topic {self._topic}", {"": f"get will fail, because {reason}"})
+            raise TypeError(
+                f"the record of key {shown_key(record.key)} was not written, because it does not "
+                f"match key_type or value_type: {error.__cause__}"
+            ) from None
         except OttlaError:
             pass  # An unavailable schema registry does not make the record unreadable.
 

@@ -17,7 +17,6 @@ from ottla.client.serialization import GivenHeaders, checked_headers, protobuf_c
 from ottla.client.settings import ProducerSettings
 from ottla.record.declared_types import TYPES_HEADER, Declared, types_header
 from ottla.schemas.codec.json_values import write_json
-from ottla.schemas.codec.losses import tolerating_losses
 from ottla.schemas.codec.numpy_values import without_numpy
 
 _NAMES: Final = {Decimal: "decimal", date: "date", UUID: "uuid", bytes: "blob", bytearray: "blob"}
@@ -27,15 +26,12 @@ def serialized(
     settings: ProducerSettings, value: object, headers: GivenHeaders
 ) -> tuple[bytes | None, GivenHeaders]:
     """Return the bytes of a value, and the headers of its record."""
-    is_strict = settings.strict_values
     if settings.declare_types and settings.value_serializer is None:
-        value, headers = with_declared_types(value, headers, is_strict=is_strict)
-    return to_bytes("value", value, settings.value_serializer, is_strict=is_strict), headers
+        value, headers = with_declared_types(value, headers)
+    return to_bytes("value", value, settings.value_serializer), headers
 
 
-def with_declared_types(
-    value: object, headers: GivenHeaders, *, is_strict: bool = False
-) -> tuple[object, GivenHeaders]:
+def with_declared_types(value: object, headers: GivenHeaders) -> tuple[object, GivenHeaders]:
     """Return a value that becomes a JSON object as bytes, with the header; others unchanged."""
     from ottla.schemas.codec.shapes import to_plain  # noqa: PLC0415 -- slow to import
 
@@ -46,9 +42,8 @@ def with_declared_types(
     try:
         text: bytes | None = write_json(value)
     except Exception:  # noqa: BLE001 -- to_bytes reports it
-        text = to_bytes("value", value, None, is_strict=is_strict)
-        with tolerating_losses():
-            value = without_numpy(value)
+        text = to_bytes("value", value, None)
+        value = without_numpy(value)
     assert text is not None
     fields = _declared(to_plain(value), msgspec.json.decode(text)) if text[:1] == b"{" else None
     if not isinstance(fields, dict):

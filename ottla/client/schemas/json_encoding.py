@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from ottla.client.inexact_values import logging_losses
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.schemas.codec.base import Codec, DecodingLimitError, SchemaMismatchError, Write
 from ottla.schemas.codec.framing import Part, prefix_of
@@ -18,8 +17,8 @@ class JsonEncoder:
     part: Part
     registered: RegisteredSchema
     codec: Codec
-    tolerant: Write | None = None
-    """Encodes what the codec rejects, with losses."""
+    tolerant: Write
+    """Encodes what the codec rejects, if rounding to a declared precision is enough."""
 
     def encode(self, text: bytes) -> bytes:
         """Raise a :exc:`ValueError` whose message continues the words "line N"."""
@@ -30,10 +29,9 @@ class JsonEncoder:
             if self.part == "key":  # a string needs no quotes here
                 with suppress(SchemaMismatchError, UnicodeDecodeError):
                     return prefix + self.codec.encode(text.decode())
-            if self.tolerant is not None and not isinstance(error, DecodingLimitError):
+            if not isinstance(error, DecodingLimitError):
                 try:
-                    with logging_losses(f"subject {self.registered.subject}"):
-                        return prefix + self.tolerant(text)
+                    return prefix + self.tolerant(text)
                 except SchemaMismatchError as remaining:
                     error = remaining
             raise ValueError(
@@ -48,10 +46,8 @@ async def json_encoder(
     subject: str,
     version: int | None = None,
     message: str | None = None,
-    *,
-    is_strict: bool = False,
 ) -> JsonEncoder:
     """Fetch a version, by default the latest. Raises what the registry raises."""
     registered = await registry.version(subject, version or "latest")
     codec = await registry.codec(registered.id, message=message)
-    return JsonEncoder(part, registered, codec, None if is_strict else codec.tolerant_writer(None))
+    return JsonEncoder(part, registered, codec, codec.tolerant_writer(None))

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-from ottla.client.inexact_values import write_again
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
@@ -32,10 +31,10 @@ from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
 from ottla.schemas.codec.json_values import write_json
-from ottla.schemas.codec.losses import tolerating_losses
 from ottla.schemas.codec.numpy_values import is_of_numpy, without_numpy
 from ottla.schemas.codec.protobuf_types import Descriptor
 from ottla.schemas.codec.reviewing import write_tolerant_json
+from ottla.schemas.codec.second_attempt import write_again
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import is_built_in_import
 from ottla.schemas.protobuf_positions import declared_first, path_in
@@ -125,7 +124,7 @@ class SchemaWriter:
                 error.error_code,
             ) from None
         codec = await self._registry.codec(latest.id)
-        return self._framed(subject, latest.id, *_writers(codec, kind, part))
+        return self._framed(latest.id, *_writers(codec, kind, part))
 
     async def _own(self, subject: str, part: Part, kind: type) -> Encode:
         chosen, message = self._formats[part], protobuf_class(kind)
@@ -144,21 +143,20 @@ class SchemaWriter:
             schema_id = await self._register_json(subject, kind)
             exact = partial(write_json, is_key=part == "key")
             tolerant = partial(write_tolerant_json, is_key=part == "key", must_read=True)
-            return self._framed(subject, schema_id, exact, tolerant)
+            return self._framed(schema_id, exact, tolerant)
         schema = avro_schema(kind)
         codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
         writers = _writers(codec, kind, part)
-        return self._framed(subject, await self._register(subject, schema), *writers)
+        return self._framed(await self._register(subject, schema), *writers)
 
-    def _framed(self, subject: str, schema_id: int, exact: Encode, tolerant: Encode) -> Encode:
-        prefix, source = prefix_of(schema_id), f"subject {subject}"
-        fallback = None if self._settings.strict_values else tolerant
+    def _framed(self, schema_id: int, exact: Encode, tolerant: Encode) -> Encode:
+        prefix = prefix_of(schema_id)
 
         def encode(content: object) -> bytes:
             try:
                 return prefix + exact(content)
             except Exception as error:  # noqa: BLE001 -- the application's validators have run
-                return prefix + write_again(content, error, source, exact, fallback)
+                return prefix + write_again(content, error, exact, tolerant)
 
         return encode
 
@@ -204,8 +202,7 @@ class SchemaWriter:
 
 def _class_of(content: object) -> type:
     """Return the class whose schema a value has: ``int`` for an integer of numpy."""
-    with tolerating_losses():
-        plain = without_numpy(content) if is_of_numpy(content) else content
+    plain = without_numpy(content) if is_of_numpy(content) else content
     return type(content if plain is None else plain)
 
 

@@ -7,5 +7,5 @@ Read in this order:
 * ``shapes.py`` describes an application's class, and ``schema_types.py`` a schema.
 * ``storing.py`` and ``loading.py`` build one function in each direction from the two, and
   ``binding.py`` joins them with the format's library.
-* ``tolerant_types.py`` and ``reviewing.py``: the second attempt, for a value that those reject.
+* ``second_attempt.py``, ``tolerant_types.py`` and ``reviewing.py``: for a value that those reject.
 """

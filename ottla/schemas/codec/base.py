@@ -57,6 +57,11 @@ class SchemaMismatchError(RefusedError, ValueError):
         return f"field {self.field}: {self.reason}" if self.field else self.reason
 
 
+def path_to(parent: str, name: object) -> str:
+    """Return the path of a field. All items of a list have the list's path."""
+    return f"{parent}.{name!s:.100}" if parent else f"{name!s:.100}"
+
+
 class DecodingLimitError(SchemaMismatchError):
     """Data would decode to too many values, or is nested too deeply."""
 
@@ -94,9 +99,9 @@ class Codec(Protocol):
         """
 
     def tolerant_writer(self, cls: Any, *, is_key: bool = False) -> Write:
-        """Like :meth:`writer`, but records :mod:`~ottla.schemas.codec.losses`. It is slower.
+        """Like :meth:`writer`, but rounds to the declared precision, and sends NaN as null.
 
-        Without a class, the function takes JSON text.
+        It is slower. Without a class, the function takes JSON text.
         """
 
     def reader(self, kind: object, versions: Sequence[Codec] | None = ()) -> Read:

@@ -81,7 +81,7 @@ def class_writer(
 def tolerant_writer(
     target: Type, serialize: Write, reread: Reread, *, is_key: bool = False, is_json: bool = False
 ) -> Write:
-    """Return the function that encodes any value as closely as it can, and records the losses."""
+    """Return the function that encodes any value as closely as its declared types allow."""
     types = TolerantTypes()
 
     def of_class(cls: type, kind: Type) -> Convert | None:

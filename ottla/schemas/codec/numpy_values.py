@@ -13,13 +13,12 @@ from typing import Any, Final
 
 import msgspec
 
-from ottla.schemas.codec.base import SchemaMismatchError, unexpected
+from ottla.schemas.codec.base import SchemaMismatchError, path_to, unexpected
 from ottla.schemas.codec.json_values import field_names
-from ottla.schemas.codec.losses import lose, path_to
 
 _PLAIN: Final = frozenset({type(None), bool, int, float, str, bytes})
 _FINE_UNITS: Final = ("ns", "ps", "fs", "as")
-_NANOSECONDS: Final = "nanoseconds are dropped"
+_NANOSECONDS: Final = "its nanoseconds would be dropped; round it to microseconds"
 
 
 def is_of_numpy(value: object) -> bool:
@@ -84,7 +83,7 @@ def _of_numpy(value: Any, path: str) -> Any:  # noqa: PLR0911
         return None if numpy.isnat(value) else _time(numpy, value, path)
     if kind.type is numpy.longdouble:
         if numpy.isfinite(value) and float(value) != value:
-            lose(path, "the number is rounded to 64 bits")
+            raise SchemaMismatchError("it has more than 64 bits; convert it to a float", path)
         return float(value)
     return value.item()
 
@@ -94,7 +93,7 @@ def _time(numpy: Any, value: Any, path: str) -> object:
     is_fine = numpy.datetime_data(value.dtype)[0] in _FINE_UNITS
     coarse = value.astype(f"{value.dtype.kind}8[us]") if is_fine else value
     if coarse != value:
-        lose(path, _NANOSECONDS)
+        raise SchemaMismatchError(_NANOSECONDS, path)
     if not isinstance(item := coarse.item(), date | timedelta):
         raise unexpected("a time that datetime or timedelta can hold", value).inside(path)
     return item
@@ -107,7 +106,7 @@ def _of_pandas(value: Any, path: str) -> Any:
     if isinstance(value, pandas.Timestamp | pandas.Timedelta):
         is_span = isinstance(value, timedelta)
         if value.nanoseconds if is_span else value.nanosecond:
-            lose(path, _NANOSECONDS)
+            raise SchemaMismatchError(_NANOSECONDS, path)
         return value.floor("us").to_pytimedelta() if is_span else value.to_pydatetime(warn=False)
     if isinstance(value, pandas.Series):
         return _dictionary(value, path)

@@ -27,8 +27,6 @@ from ottla.schemas.codec.base import (
     masked,
     unexpected,
 )
-from ottla.schemas.codec.losses import lose
-from ottla.schemas.codec.scalars import NOT_FINITE
 from ottla.schemas.codec.schema_types import (
     BRANCH_KEY,
     MAP_BRANCH,
@@ -236,7 +234,7 @@ class PlainStores:
         inner, join = self.of(target.branches[index]), target.joins[index]
         wrapper = {_label(target.branches[index])}
         has_null = getattr(target.branches[index], "name", "") == "google.protobuf.Value"
-        null = self.of(target.branches[1 - index]) if target.nan_field else None
+        null = self.of(target.branches[1 - index]) if target.is_nan_null else None
 
         def store(value: Any) -> object:
             if value is None and not has_null:
@@ -244,8 +242,7 @@ class PlainStores:
             try:
                 return join(inner(value))
             except SchemaMismatchError:
-                if null and self._is_not_finite(value):
-                    lose(target.nan_field, "the field has no NaN or infinity, so it is left empty")
+                if null and self._is_nan(value):
                     return None
                 if not isinstance(value, Mapping) or value.keys() != wrapper or join is unchanged:
                     raise
@@ -253,10 +250,10 @@ class PlainStores:
 
         return store
 
-    def _is_not_finite(self, value: object) -> bool:
+    def _is_nan(self, value: object) -> bool:
         if isinstance(value, str):
-            return self._is_json and value in NOT_FINITE
-        return isinstance(value, float) and not math.isfinite(value)
+            return self._is_json and value == "NaN"
+        return isinstance(value, float) and math.isnan(value)
 
 
 class _Branches:

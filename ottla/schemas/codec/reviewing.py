@@ -1,11 +1,11 @@
 """Decides whether a value may be sent although it does not arrive identical.
 
-A part of it may keep its meaning, as a tuple that arrives as a list. It may lose something, as NaN
-that arrives as null, which is recorded. Or it arrives as a different value, which is a mismatch.
+A part of it may keep its meaning, as a tuple that arrives as a list. So does a number or time that
+is rounded to its declared type, and NaN that arrives as null. Any other change is a mismatch.
 
 The review follows the value, beside what a reader of its class makes of it and the types that are
-declared at each place. If the class cannot read it, the parts are still reviewed, so that a
-harmless field hides no masked secret.
+declared at each place. If the class cannot read it, the parts are still reviewed, so that the
+error names the field.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ottla.schemas.codec import json_values, shapes
-from ottla.schemas.codec.base import Read, SchemaMismatchError, masked, shown
-from ottla.schemas.codec.comparing import Comparison, Omitted, changed, is_equal
-from ottla.schemas.codec.losses import has_losses, lose, path_to
+from ottla.schemas.codec.base import Read, SchemaMismatchError, masked, path_to, shown
+from ottla.schemas.codec.comparing import Omitted, changed, is_equal
 from ottla.schemas.codec.shapes import Shape
 
 _UNREAD: Final = object()
 _UNTYPED: Final[list[Shape]] = [shapes.Anything()]
 _MASK: Final = "**********"
+_EXCLUDED: Final = "the model excludes it, so it would be lost; send model_dump() to omit it"
+_NOT_IN_SCHEMA: Final = "the schema lacks it, so it would be lost; register a version that has it"
 _COLLECTIONS: Final = (list, tuple, set, frozenset)
 _ORDINARY: Final = frozenset({type(None), bool, int, float, str})
 _NUMBERS: Final = (int, float, Decimal)
@@ -43,7 +44,7 @@ class _Place(NamedTuple):
 
 
 def write_tolerant_json(value: object, *, is_key: bool = False, must_read: bool = False) -> bytes:
-    """Like ``write_json``, but records losses. ``must_read``: its class must be able to read it."""
+    """Like ``write_json``, with the changes above. ``must_read``: its class must read it back."""
     text = json_values.encode(value, is_key=is_key)
     if must_read:
         cls: Any = type(value)
@@ -56,14 +57,16 @@ def write_tolerant_json(value: object, *, is_key: bool = False, must_read: bool 
 
 
 def review_json(value: object, text: bytes) -> None:
-    """Record what a value loses as JSON; raises :exc:`SchemaMismatchError`."""
+    """Raise :exc:`SchemaMismatchError` unless a value keeps its meaning as this JSON."""
+    if _is_not_finite(value):
+        raise SchemaMismatchError(f"JSON has no {value}; send None instead")
     _Review(text, is_json=True).part(_Place("", _UNTYPED), value, _UNREAD)
 
 
 def review_instance(
     value: object, raw: object, read: Callable[[], object], omitted: Omitted = ()
 ) -> None:
-    """The same for Avro and Protobuf, whose types have recorded their own losses."""
+    """The same for Avro and Protobuf, whose types have done their own rounding."""
     _Review(raw, is_json=False, omitted=omitted).read_back("", value, read)
 
 
@@ -72,16 +75,15 @@ class _Review:
         self._omitted = omitted
         self._written = written
         self._is_json = is_json
-        self._is_rounded = not is_json and has_losses()
 
     def read_back(self, path: str, sent: object, read: Callable[[], object]) -> None:
         try:
             arrived = read()
-        except Exception:  # noqa: BLE001 -- the application's validators may raise anything
-            arrived = _UNREAD
+        except Exception as error:  # noqa: BLE001 -- the application's validators raise anything
+            self._fields(path, sent, _UNREAD)
+            reason = f"a reader of the class {type(sent).__name__} would reject it: {error}"
+            raise SchemaMismatchError(reason, path) from None
         self._fields(path, sent, arrived)
-        if arrived is _UNREAD and not has_losses():
-            lose(path, f"a reader of the class {type(sent).__name__} will reject it")
 
     def part(self, place: _Place, sent: Any, read: Any) -> None:
         if _is_fine(place, sent, read):
@@ -125,15 +127,13 @@ class _Review:
             item, arrived = getattr(sent, name, None), getattr(read, name, _UNREAD)
             field = getattr(cls, "__dataclass_fields__", {}).get(name)
             if field and not field.init and read is not _UNREAD and _form(item) != _form(arrived):
-                lose(path_to(path, name), "a reader of the class computes another value for it")
-                arrived = _UNREAD
+                reason = "a reader would compute another value for it; declare it with init=True"
+                raise SchemaMismatchError(reason, path_to(path, name))
             if not is_excluded and (cls, name) not in self._omitted:
                 self.part(_Place(path_to(path, name), declared, has_serializer), item, arrived)
             elif type(item) is not type(arrived) or _form(item) != _form(arrived):
-                if not is_excluded and arrived is not _UNREAD:
-                    _check_typed_parts(_Place(path_to(path, name), declared), item, arrived)
-                cause = "the model excludes it" if is_excluded else "the schema lacks it"
-                lose(path_to(path, name), f"{cause}, so it is not sent")
+                reason = _EXCLUDED if is_excluded else _NOT_IN_SCHEMA
+                raise SchemaMismatchError(reason, path_to(path, name))
         if extra := getattr(sent, "__pydantic_extra__", None):
             self.part(_Place(path, _UNTYPED), extra, getattr(read, "__pydantic_extra__", _UNREAD))
 
@@ -180,39 +180,47 @@ class _Review:
         elif isinstance(sent, Iterator):
             raise SchemaMismatchError("an iterator can be read only once; send a list")
         elif self._is_json and _is_not_finite(sent):
-            lose(place.path, "JSON has no NaN or infinity, so null is sent")
+            _check_null_for(place, sent, read)
         elif self._is_json and json_values.has_offset_seconds(sent):
-            lose(place.path, "the time zone's offset is rounded to minutes")
+            raise SchemaMismatchError("its UTC offset has seconds; convert it to UTC")
         elif read is not _UNREAD:
             self._unequal(place, sent, read)
         elif not any(_allows(each, sent) for each in place.declared):
-            lose(place.path, f"{_kind(sent)} contradicts the annotation, so readers may reject it")
+            raise _contradiction(sent)
 
     def _unequal(self, place: _Place, sent: Any, read: Any) -> None:
-        if self._is_rounded and (sent is None or _is_not_finite(sent) or _is_near(sent, read)):
+        if not self._is_json and _is_stored_form(sent, read):
             return
-        if not self._is_json and _is_respelled(sent, read):
-            if not self._is_rounded:
-                lose(place.path, "the text is stored as a time or a number, without its spelling")
-        elif place.has_serializer and not isinstance(sent, str | bytes):
-            lose(place.path, "its serializer does not keep the exact value")
-        elif type(sent) is type(read) or (isinstance(sent, Enum) and isinstance(read, Enum)):
+        if place.has_serializer and not isinstance(sent, str | bytes):
+            return  # the class declares how much of it is kept
+        if type(sent) is type(read) or (isinstance(sent, Enum) and isinstance(read, Enum)):
             raise changed(sent, read)
-        elif isinstance(sent, _NUMBERS) and isinstance(read, _NUMBERS):
-            if not _is_near(sent, read):
+        if isinstance(sent, _NUMBERS) and isinstance(read, _NUMBERS):
+            is_declared = any(shapes.declares(each, sent) for each in place.declared)
+            if not _is_near(sent, read) or (is_declared and str(sent) != str(read)):
                 raise changed(sent, read)
-            if str(sent) != str(read):
-                lose(place.path, f"the number is rounded to a {type(read).__name__}")
         elif not any(isinstance(each, shapes.Anything) for each in place.declared):
             _review_other_type(place, sent, read)
 
 
-def _check_typed_parts(place: _Place, sent: object, read: object) -> None:
-    """Only the untyped parts of a field that the schema lacks may be lost."""
-    try:
-        Comparison().check(shapes.Either(members=place.declared), sent, read)
-    except SchemaMismatchError as error:
-        raise error.inside(place.path) from None
+def _check_null_for(place: _Place, sent: float, read: object) -> None:
+    """JSON has null in the place of this number."""
+    if not math.isnan(sent):
+        raise SchemaMismatchError(f"JSON has no {sent}; convert it, or use an Avro schema")
+    if read is not None and not any(_allows(each, None) for each in place.declared):
+        raise SchemaMismatchError("JSON has no nan; declare the field optional to send it as null")
+
+
+def _contradiction(sent: object) -> SchemaMismatchError:
+    remedy = "declare the field optional" if sent is None else "convert it"
+    return SchemaMismatchError(f"{_kind(sent)} contradicts the annotation; {remedy}")
+
+
+def _is_stored_form(sent: Any, read: Any) -> bool:
+    """Return whether the type of an Avro or Protobuf field explains a difference."""
+    if _is_not_finite(sent):
+        return read is None and math.isnan(sent)
+    return not isinstance(read, int) and (_is_near(sent, read) or _is_respelled(sent, read))
 
 
 def _is_fine(place: _Place, sent: Any, read: Any) -> bool:
@@ -224,13 +232,11 @@ def _is_fine(place: _Place, sent: Any, read: Any) -> bool:
 
 
 def _review_other_type(place: _Place, sent: object, read: object) -> None:
-    """A member of a union may arrive as another with the same text, as a time does as ``str``."""
+    """A value of an undeclared type may arrive as the declared one with the same text."""
     is_declared = any(shapes.declares(each, sent) for each in place.declared)
     is_same = _form(sent) == _form(read) and bytes not in (type(sent), type(read))
-    if is_declared and not is_same:
-        raise changed(sent, read)
     if is_declared or not is_same:
-        lose(place.path, f"{_kind(sent)} arrives as {_kind(read)}")
+        raise changed(sent, read)
 
 
 @lru_cache(json_values.CLASSES_MAX)

@@ -94,8 +94,8 @@ class Union(Struct, eq=False):
     """For each branch, the function that marks a raw value as one of it."""
     split: Callable[[Any], tuple[int, Any]] | None = None
     """Returns the branch and its raw value. Without it, a raw value is null or the other branch."""
-    nan_field: str = ""
-    """If set, NaN is null where the other branch has no NaN, and this field reports the loss."""
+    is_nan_null: bool = False
+    """Whether NaN is null where the other branch has no NaN."""
 
 
 class Field(Struct, eq=False, kw_only=True):

@@ -112,7 +112,7 @@ def test_record_whose_bytes_would_arrive_as_text_is_rejected_as_a_strict_value()
     record = client.ConsumerRecord("orders", 0, 7, 1, TimestampType.CREATE_TIME, None, b"x", ())
 
     with pytest.raises(TypeError, match="field value: b'x' would arrive as"):
-        to_bytes("value", record, None, is_strict=True)
+        to_bytes("value", record, None)
 
 
 def test_literals_name_every_value_of_their_settings():

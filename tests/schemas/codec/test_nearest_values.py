@@ -1,4 +1,4 @@
-"""A tolerant writer stores the nearest value that a schema has, and records what that loses."""
+"""A tolerant writer stores the nearest value within the precision that a schema declares."""
 
 import math
 from datetime import UTC, datetime, time, timedelta
@@ -8,7 +8,6 @@ from enum import Enum
 import pandas as pd
 import pytest
 
-from ottla.schemas.codec.losses import tolerating_losses
 from tests.schemas.codec.small_schemas import (
     array,
     avro,
@@ -23,7 +22,6 @@ from tests.schemas.codec.small_schemas import (
 
 AT = datetime(2026, 1, 31, 12, tzinfo=UTC)
 MILLIS, TIME = logical("long", "timestamp-millis"), logical("int", "time-millis")
-DOUBLE = "the number is rounded to a double"
 
 
 def codec_of(kind):
@@ -32,62 +30,32 @@ def codec_of(kind):
 
 
 def written(codec, value, **options):
-    with tolerating_losses() as losses:
-        return codec.tolerant_writer(type(value), **options)(value), losses
+    return codec.tolerant_writer(type(value), **options)(value)
 
 
 @pytest.mark.parametrize(
-    ("kind", "given", "nearest", "loss"),
+    ("kind", "given", "nearest"),
     [
-        ("float", 2**24 + 1, 2**24, "the number is rounded to a float"),
-        ("float", 1e-60, 0.0, "the number is rounded to a float"),
-        ("double", Decimal(1) / 3, 1 / 3, DOUBLE),
-        (array("double"), [2**53 + 1], [2**53], DOUBLE),
-        (mapping("double"), {"a": 2**53 + 1}, {"a": 2**53}, DOUBLE),
-        ("double x", "1e-400", 0.0, DOUBLE),
-        ("double x", True, 1.0, None),
-        (
-            ".FloatValue x",
-            2**24 + 1,
-            2**24,
-            "the number is rounded to a google.protobuf.FloatValue",
-        ),
-        (TIME, time(1, 0, 0, 2_999), "01:00:00.002", "the time is rounded down to time-millis"),
-        (
-            logical("long", "time-micros"),
-            "01:00:00.0000019",
-            time(1, 0, 0, 1),
-            "the time is rounded down to time-micros",
-        ),
-        (
-            ["null", MILLIS],
-            AT.timestamp() * 1000,
-            AT,
-            "the float is taken as the integer of a timestamp-millis, not as seconds",
-        ),
-        ("string", timedelta(seconds=5), "PT5S", None),
-        (logical("int", "date"), "2026-01-31T00:00:00", "2026-01-31", None),
-        (
-            ".Struct x",
-            {"a": [2**53 + 1, math.inf, "b", True]},
-            {"a": [2**53, None, "b", True]},
-            "a Struct's numbers are finite doubles or null",
-        ),
-        (
-            "int32 x",
-            None,
-            0,
-            "None is sent as the field's default, because the field is not optional",
-        ),
-        ("oneof int32 x", None, None, None),
+        ("float", 2**24 + 1, 2**24),
+        ("float", 1e-60, 0.0),
+        ("double", Decimal(1) / 3, 1 / 3),
+        (array("double"), [2**53 + 1], [2**53]),
+        (mapping("double"), {"a": 2**53 + 1}, {"a": 2**53}),
+        ("double x", "1e-400", 0.0),
+        ("double x", True, 1.0),
+        (".FloatValue x", 2**24 + 1, 2**24),
+        (TIME, time(1, 0, 0, 2_999), "01:00:00.002"),
+        (logical("long", "time-micros"), "01:00:00.0000019", time(1, 0, 0, 1)),
+        ("string", timedelta(seconds=5), "PT5S"),
+        (logical("int", "date"), "2026-01-31T00:00:00", "2026-01-31"),
+        (".Struct x", {"a": [2**53 + 1, math.nan, "b", True]}, {"a": [2**53, None, "b", True]}),
+        ("oneof int32 x", None, None),
     ],
 )
-def test_nearest_value_is_stored(kind, given, nearest, loss):
+def test_nearest_value_is_stored(kind, given, nearest):
     codec = codec_of(kind)
 
-    body, losses = written(codec, {"x": given})
-
-    assert (body, losses) == (codec.encode({"x": nearest}), {"R.x": loss} if loss else {})
+    assert written(codec, {"x": given}) == codec.encode({"x": nearest})
 
 
 @pytest.mark.parametrize(
@@ -104,6 +72,11 @@ def test_nearest_value_is_stored(kind, given, nearest, loss):
         ("bytes", timedelta(seconds=5)),
         (MILLIS, AT.replace(tzinfo=None)),
         (MILLIS, 1.5),
+        (["null", MILLIS], AT.timestamp()),
+        (".Struct x", {"a": math.inf}),
+        ("int32 x", None),
+        ("int32 x", math.nan),
+        (["null", "long"], math.inf),
         ("int32 x", "a"),
         ("int32 x", True),
         (".Timestamp x", "20260131T120000Z"),
@@ -148,11 +121,11 @@ def test_iso_duration_that_is_too_fine_vague_or_long_is_rejected(text):
         protobuf(".Duration x").encode({"x": text})
 
 
-@pytest.mark.parametrize("kind", [["string", "null"], "oneof string x", "int32 x"])
+@pytest.mark.parametrize("kind", [["string", "null"], "oneof string x"])
 def test_nan_leaves_a_field_without_floats_empty_but_a_number_does_not(kind):
-    codec, loss = codec_of(kind), "the field has no NaN or infinity, so it is left empty"
+    codec = codec_of(kind)
 
-    assert written(codec, {"x": math.nan}) == (codec.encode({"x": None}), {"R.x": loss})
+    assert written(codec, {"x": math.nan}) == codec.encode({"x": None})
     with rejects("field x: expected"):
         written(codec, {"x": 1.5})
 
@@ -160,7 +133,7 @@ def test_nan_leaves_a_field_without_floats_empty_but_a_number_does_not(kind):
 def test_enum_is_stored_as_its_value():
     codec = codec_of("long")
 
-    assert written(codec, {"x": Enum("Size", "S M").M}) == (codec.encode({"x": 2}), {})
+    assert written(codec, {"x": Enum("Size", "S M").M}) == codec.encode({"x": 2})
 
 
 def test_instance_whose_value_fits_nothing_is_rejected_with_its_field():
@@ -173,17 +146,12 @@ def test_tolerant_writer_without_a_class_takes_json(codec):
     assert codec.decode(codec.tolerant_writer(None)(b'{"x": 1}')) == {"x": 1}
 
 
-def test_null_in_json_is_the_default_of_a_protobuf_field():
-    codec = protobuf("int32 x")
-
-    with tolerating_losses():
-        assert codec.tolerant_writer(None)(b'{"x": null}') == codec.encode({"x": 0})
+def test_null_in_json_is_rejected_for_a_protobuf_field_without_presence():
+    with rejects("field x: "):
+        protobuf("int32 x").tolerant_writer(None)(b'{"x": null}')
 
 
 def test_nan_in_json_leaves_an_optional_integer_empty():
     codec = codec_of(["null", "long"])
 
-    with tolerating_losses() as losses:
-        body = codec.tolerant_writer(None)(b'{"x": "NaN"}')
-
-    assert (codec.decode(body), list(losses)) == ({"x": None}, ["R.x"])
+    assert codec.decode(codec.tolerant_writer(None)(b'{"x": "NaN"}')) == {"x": None}

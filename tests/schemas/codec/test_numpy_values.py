@@ -10,7 +10,6 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from ottla.schemas.codec.losses import tolerating_losses
 from ottla.schemas.codec.numpy_values import without_numpy
 from tests.schemas.codec.small_schemas import model, rejects
 
@@ -61,26 +60,24 @@ def test_value_with_nothing_to_replace_is_not_copied(value):
 
 
 @pytest.mark.parametrize(
-    ("given", "plain"),
+    "given",
     [
-        (np.timedelta64(1_999, "ns"), timedelta(microseconds=1)),
-        (np.datetime64("2026-01-31T00:00:00.000000001"), AT.replace(tzinfo=None)),
-        (pd.Timedelta(1_999), timedelta(microseconds=1)),
-        (pd.Timestamp(AT) + pd.Timedelta(1), AT),
+        np.timedelta64(1_999, "ns"),
+        np.datetime64("2026-01-31T00:00:00.000000001"),
+        pd.Timedelta(1_999),
+        pd.Timestamp(AT) + pd.Timedelta(1),
     ],
 )
-def test_dropped_nanoseconds_are_recorded_with_their_path(given, plain):
-    with tolerating_losses() as losses:
-        assert without_numpy(Frozen({"a": [given]}, 0)) == Frozen({"a": [plain]}, 0)
-
-    assert losses == {"x.a": "nanoseconds are dropped"}
+def test_nanoseconds_are_rejected_with_their_path(given):
+    with rejects("field x.a: its nanoseconds would be dropped"):
+        without_numpy(Frozen({"a": [given]}, 0))
 
 
-def test_long_double_is_rounded_where_it_has_more_bits():
-    with tolerating_losses() as losses:
-        assert without_numpy({"x": np.longdouble(1) / 3}) == {"x": 1 / 3}
-
-    assert ("x" in losses) == (np.finfo(np.longdouble).nmant > np.finfo(float).nmant)
+@pytest.mark.skipif(np.finfo(np.longdouble).nmant == np.finfo(float).nmant, reason="it is a double")
+def test_long_double_is_rejected_where_it_has_more_bits():
+    assert without_numpy(np.longdouble(0.5)) == 0.5
+    with rejects("field x: it has more than 64 bits"):
+        without_numpy({"x": np.longdouble(1) / 3})
 
 
 @pytest.mark.parametrize(

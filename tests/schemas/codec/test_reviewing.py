@@ -1,4 +1,4 @@
-"""Each difference between a value and what arrives is harmless, a recorded loss, or a mismatch."""
+"""Each difference between a value and what arrives is harmless, or a mismatch."""
 
 import dataclasses
 import math
@@ -12,8 +12,8 @@ import msgspec
 import pydantic
 import pytest
 
+from ottla.schemas.codec.base import path_to
 from ottla.schemas.codec.json_values import unsupported_field
-from ottla.schemas.codec.losses import are_losses_tolerated, lose, path_to, tolerating_losses
 from ottla.schemas.codec.reviewing import review_instance, write_tolerant_json
 from tests.schemas.codec.small_schemas import model, of, rejects
 
@@ -26,9 +26,7 @@ Red, Rose = Enum("Red", {"IT": "r"}), Enum("Rose", {"IT": "r"})
 Point, Size = namedtuple("Point", "x"), namedtuple("Size", "x")  # noqa: PYI024
 Open = model(int, __config__={"extra": "allow"})
 Secret = model(pydantic.SecretStr)
-NULL = "JSON has no NaN or infinity, so null is sent"
-RESPELLED = "the text is stored as a time or a number, without its spelling"
-UNREADABLE = {"": "a reader of the class R will reject it"}
+UNREADABLE = "a reader of the class R would reject it: from a validator"
 
 
 class Known(TypedDict):
@@ -55,29 +53,17 @@ class Custom(pydantic.BaseModel):
         return {"x": 0}
 
 
-def losses_of(sent, read, *, is_rounded=False, raw=None):
-    """Review an instance that a schema has stored. ``is_rounded``: with a loss of its own."""
-    with tolerating_losses() as losses:
-        if is_rounded:
-            lose("schema", "rounded")
-        review_instance(sent, raw, read)
-    losses.pop("schema", None)
-    return losses
+def review(sent, read, *, raw=None):
+    review_instance(sent, raw, read)
 
 
-def field_losses(annotation, sent, arrived, **options):
+def review_field(annotation, sent, arrived):
     cls = of(annotation)
-    return losses_of(cls(sent), lambda: cls(arrived), **options)
+    review(cls(sent), lambda: cls(arrived))
 
 
 def unreadable():
     raise RuntimeError("from a validator")
-
-
-def json_losses(value, **options):
-    with tolerating_losses() as losses:
-        write_tolerant_json(value, **options)
-    return losses
 
 
 @pytest.mark.parametrize(
@@ -113,30 +99,10 @@ def json_losses(value, **options):
         (Page[int], Page(x=1), Page[int](x=1)),
     ],
 )
-def test_value_that_keeps_its_meaning_loses_nothing(annotation, sent, arrived):
-    assert field_losses(annotation, sent, arrived) == {}
+def test_value_that_keeps_its_meaning_is_accepted(annotation, sent, arrived):
+    review_field(annotation, sent, arrived)
 
 
-@pytest.mark.parametrize(
-    ("annotation", "sent", "arrived", "loss"),
-    [
-        (str, "1.50", "1.5", RESPELLED),
-        (str, "2026-01-31T13:00+01:00", "2026-01-31T12:00:00Z", RESPELLED),
-        (str, "12:00", "12:00:00", RESPELLED),
-        (float, 2**53 + 1, 2.0**53, "the number is rounded to a float"),
-        (date | str, DAY, "2026-01-31", "a value of type date arrives as a value of type str"),
-        (str, None, "", "None arrives as a value of type str"),
-        (str, b"a", "YQ==", "a value of type bytes arrives as a value of type str"),
-        (str, 1j, "i", "a value of type complex arrives as a value of type str"),
-        (list[str], ["a", None], ["a", ""], "None arrives as a value of type str"),
-        (dict[str, int], {"1.0": 1}, {"1": 1}, RESPELLED),
-    ],
-)
-def test_small_difference_is_recorded_for_its_field(annotation, sent, arrived, loss):
-    assert field_losses(annotation, sent, arrived) == {"x": loss}
-
-
-@pytest.mark.parametrize("is_rounded", [False, True])
 @pytest.mark.parametrize(
     ("annotation", "sent", "arrived", "path"),
     [
@@ -150,6 +116,14 @@ def test_small_difference_is_recorded_for_its_field(annotation, sent, arrived, l
         (datetime, AT + timedelta(milliseconds=1), AT, "x"),
         (time, time(1, 0, 0, 1_000), time(1), "x"),
         (time | int, time(1), 1, "x"),
+        (date | str, DAY, "2026-01-31", "x"),
+        (str, None, "", "x"),
+        (str | None, None, "", "x"),
+        (str, b"a", "YQ==", "x"),
+        (list[str], ["a", None], ["a", ""], "x"),
+        (float, math.inf, 0.0, "x"),
+        (float | None, math.inf, None, "x"),
+        (int, 10**9, 10**9 + 1, "x"),
         (time | int, 1, time(1), "x"),
         (Any, Low.ONE, Small.ONE, "x"),
         (Any, Red.IT, Rose.IT, "x"),
@@ -167,9 +141,9 @@ def test_small_difference_is_recorded_for_its_field(annotation, sent, arrived, l
         (dict[str, int], {"a": 1}, {"a": 2}, "x.a"),
     ],
 )
-def test_different_value_is_rejected_with_its_path(annotation, sent, arrived, path, is_rounded):
+def test_different_value_is_rejected_with_its_path(annotation, sent, arrived, path):
     with rejects(f"field {path}: ") as caught:
-        field_losses(annotation, sent, arrived, is_rounded=is_rounded)
+        review_field(annotation, sent, arrived)
 
     assert "would arrive as" in caught.value.reason
 
@@ -177,34 +151,30 @@ def test_different_value_is_rejected_with_its_path(annotation, sent, arrived, pa
 @pytest.mark.parametrize(
     ("annotation", "sent", "arrived"),
     [
-        (str | None, None, ""),
-        (float, math.inf, 0.0),
+        (str, "1.50", "1.5"),
+        (str, "2026-01-31T13:00+01:00", "2026-01-31T12:00:00Z"),
+        (str, "12:00:00.0001", "12:00:00"),
+        (dict[str, int], {"1.0": 1}, {"1": 1}),
+        (float, 2**53 + 1, 2.0**53),
+        (str | None, math.nan, None),
         (float, 1.0, 1 + 2**-23),
         (float, 2.0**-149, 0.0),
         (datetime, AT + timedelta(microseconds=999), AT),
         (time, time(1, 0, 0, 999), time(1)),
     ],
 )
-def test_rounding_is_accepted_only_if_the_schema_has_recorded_a_loss(annotation, sent, arrived):
-    assert field_losses(annotation, sent, arrived, is_rounded=True) == {}
-    with rejects("would arrive as"):
-        field_losses(annotation, sent, arrived)
-
-
-def test_rounded_text_is_not_recorded_twice():
-    assert field_losses(str, "12:00:00.0001", "12:00:00", is_rounded=True) == {}
+def test_rounding_by_the_type_of_a_field_is_accepted(annotation, sent, arrived):
+    review_field(annotation, sent, arrived)
 
 
 @pytest.mark.parametrize(("cls", "sent", "arrived"), [(Coarse, [1], [0]), (Custom, 1, 0)])
 def test_serializer_may_change_a_number(cls, sent, arrived):
-    assert losses_of(cls(x=sent), lambda: cls(x=arrived)) == {
-        "x": "its serializer does not keep the exact value"
-    }
+    review(cls(x=sent), lambda: cls(x=arrived))
 
 
 def test_serializer_may_not_change_text():
     with rejects("field x: 'sesame' would arrive as '***'"):
-        losses_of(Coarse(x="sesame"), lambda: Coarse(x="***"))
+        review(Coarse(x="sesame"), lambda: Coarse(x="***"))
 
 
 @pytest.mark.parametrize(
@@ -222,7 +192,8 @@ def test_serializer_may_not_change_text():
     ],
 )
 def test_unreadable_class_is_reported_as_a_whole_if_no_field_explains_it(annotation, value):
-    assert losses_of(of(annotation)(value), unreadable) == UNREADABLE
+    with rejects(UNREADABLE):
+        review(of(annotation)(value), unreadable)
 
 
 @pytest.mark.parametrize(
@@ -238,9 +209,8 @@ def test_unreadable_class_is_reported_as_a_whole_if_no_field_explains_it(annotat
     ],
 )
 def test_part_that_contradicts_its_annotation_is_named(annotation, value, path, kind):
-    assert losses_of(of(annotation)(value), unreadable) == {
-        path: f"a value of type {kind} contradicts the annotation, so readers may reject it"
-    }
+    with rejects(f"field {path}: a value of type {kind} contradicts the annotation"):
+        review(of(annotation)(value), unreadable)
 
 
 @pytest.mark.parametrize(
@@ -253,73 +223,79 @@ def test_part_that_contradicts_its_annotation_is_named(annotation, value, path, 
 )
 def test_parts_of_an_unreadable_class_are_still_rejected(annotation, value, reason):
     with rejects(f"field x: {reason}"):
-        losses_of(of(annotation)(value), unreadable)
+        review(of(annotation)(value), unreadable)
 
 
 @pytest.mark.parametrize("text", ["sesame", ""])
 def test_secret_is_rejected_only_if_its_mask_was_written(text):
-    assert losses_of(Secret(x=text), unreadable, raw={"x": text}) == UNREADABLE
+    with rejects(UNREADABLE):
+        review(Secret(x=text), unreadable, raw={"x": text})
     with rejects("would arrive as its mask"):
-        losses_of(Secret(x=text), unreadable, raw={"x": "*" * 10})
+        review(Secret(x=text), unreadable, raw={"x": "*" * 10})
 
 
-@pytest.mark.parametrize(("value", "is_lost"), [(1, False), (2, True), ("1", True)])
-def test_excluded_field_is_lost_unless_it_has_its_default(value, is_lost):
+@pytest.mark.parametrize("value", [2, "1"])
+def test_excluded_field_is_rejected_unless_it_has_its_default(value):
     cls = model(Any, pydantic.Field(1, exclude=True))
 
-    assert list(json_losses(cls(x=value))) == ["x"] * is_lost
+    assert write_tolerant_json(cls(x=1)) == b"{}"
+    with rejects("field x: the model excludes it"):
+        write_tolerant_json(cls(x=value))
 
 
-def test_computed_field_is_lost_only_if_a_reader_computes_another_value():
+def test_computed_field_is_rejected_only_if_a_reader_computes_another_value():
     cls = of(int, dataclasses.field(init=False, default=1))
     changed = cls()
     changed.x = 2
 
-    assert losses_of(cls(), cls) == {}
-    assert losses_of(cls(), unreadable) == UNREADABLE
-    assert losses_of(changed, cls) == {"x": "a reader of the class computes another value for it"}
+    review(cls(), cls)
+    with rejects("field x: a reader would compute another value"):
+        review(changed, cls)
 
 
 @pytest.mark.parametrize(
-    ("value", "losses"),
+    "value",
     [
-        ({"a": [1.5, DAY, AT]}, {}),
-        ({"a": {"b": [math.inf]}}, {"a.b": NULL}),
-        ({"a": ODD_ZONE}, {"a": "the time zone's offset is rounded to minutes"}),
-        (of("Undefined")(math.nan), {"x": NULL}),
-        (of("Undefined")(1), {}),
-        (pydantic.RootModel[list[float]]([math.nan]), {"root": NULL}),
-        (Open(x=1, y=math.nan), {"y": NULL}),
+        {"a": [1.5, DAY, AT]},
+        {"a": [math.nan]},
+        of("Undefined")(math.nan),
+        of("Undefined")(1),
+        of(float | None)(math.nan),
+        Open(x=1, y=math.nan),
     ],
 )
-def test_json_loses_only_what_it_cannot_express(value, losses):
-    assert json_losses(value) == losses
+def test_json_has_null_for_nan_where_null_is_allowed(value):
+    assert b"NaN" not in write_tolerant_json(value)
+
+
+@pytest.mark.parametrize(
+    ("value", "reason"),
+    [
+        (math.nan, "JSON has no nan"),
+        ({"a": {"b": [math.inf]}}, "field a.b: JSON has no inf"),
+        ({"a": ODD_ZONE}, "field a: its UTC offset has seconds"),
+        (pydantic.RootModel[list[float]]([math.nan]), "field root: JSON has no nan"),
+    ],
+)
+def test_json_rejects_what_it_cannot_express(value, reason):
+    with rejects(reason):
+        write_tolerant_json(value)
 
 
 @pytest.mark.parametrize(("sent", "arrived"), [("1.0", "1"), (0.1, 0.10000000149011612)])
-def test_json_excuses_neither_spelling_nor_rounding_even_after_a_loss(sent, arrived):
+def test_json_excuses_neither_spelling_nor_rounding(sent, arrived):
     cls = model(Annotated[type(sent), pydantic.AfterValidator(lambda _: arrived)])
 
-    with tolerating_losses(), rejects("would arrive as"):
-        lose("other", "rounded")
+    with rejects("would arrive as"):
         write_tolerant_json(cls.model_construct(x=sent))
 
 
 def test_class_that_must_read_its_json_is_rejected_if_it_cannot():
-    assert json_losses(A(1), must_read=True) == {}
+    assert write_tolerant_json(A(1), must_read=True)
     with rejects("A would not read it back"):
-        json_losses(A("a"), must_read=True)
+        write_tolerant_json(A("a"), must_read=True)
     with rejects("Undefined", NameError):
-        json_losses(of("Undefined")(1), must_read=True)
-
-
-def test_first_loss_of_a_field_is_kept_and_tolerance_ends_with_its_block():
-    with tolerating_losses() as losses:
-        lose("x", "first")
-        lose("x", "second")
-        assert are_losses_tolerated()
-
-    assert (losses, are_losses_tolerated()) == ({"x": "first"}, False)
+        write_tolerant_json(of("Undefined")(1), must_read=True)
 
 
 def test_long_key_is_shortened_in_a_path():
