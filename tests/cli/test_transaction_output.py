@@ -114,7 +114,9 @@ def test_consume_prints_an_open_transaction_only_on_request(
     )
     run_reading(reading, connection)
 
-    assert capfdbinary.readouterr().out == output
+    printed = capfdbinary.readouterr()
+    assert printed.out == output
+    assert (b"an open transaction hides" in printed.err) is not bool(output)
 
 
 def test_unknown_id_is_an_error(connection):

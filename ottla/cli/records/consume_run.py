@@ -187,6 +187,8 @@ class _Reader:
         if new := {each: end for each, end in ends.items() if each in self._unstarted}:
             await self._go_to_start(consumer, new, connection)
             self._unstarted -= new.keys()
+            if not self._reading.follow and not self._reading.read_uncommitted:
+                await _note_open_transactions(consumer, new, timeout_ms)
 
     async def _copy_as_member(self, consumer: Consumer) -> None:
         try:
@@ -361,6 +363,18 @@ class _Membership(RebalanceListener):
     def _tell(self, text: str) -> None:
         if sys.stderr.isatty():
             say(f"Group {self._group}: {text}")
+
+
+async def _note_open_transactions(
+    consumer: Consumer, ends: Mapping[TopicPartition, int], timeout_ms: int
+) -> None:
+    session = consumer._session  # noqa: SLF001
+    assert session is not None, "the consumer runs"
+    if hidden := await session.behind_open_transactions(ends, timeout_ms=timeout_ms):
+        say(
+            f"Note: an open transaction hides the last records of {partitions_text(hidden)}; read "
+            "again after it has ended, or add --read-uncommitted."
+        )
 
 
 async def _check_partition(consumer: Consumer, topic: str, partition: int) -> None:

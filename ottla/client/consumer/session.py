@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from ottla.client.connections import Connections
 from ottla.client.consumer.delivered import DeliveredRecords
@@ -18,7 +18,7 @@ from ottla.client.consumer.undecodable import UndecodableRecords
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ClientClosedError
 from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS, MetadataCache
-from ottla.client.offset_lookup import EARLIEST, OffsetLookup
+from ottla.client.offset_lookup import EARLIEST, LATEST, OffsetLookup
 from ottla.client.settings import ConsumerSettings
 from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
@@ -179,6 +179,16 @@ class ConsumerSession:
             if error is not None and is_read and not reader.is_silent:
                 await self._undecodable.handle(error)
                 reader.pass_undecodable(error)
+
+    async def behind_open_transactions(
+        self, ends: Mapping[TopicPartition, int], *, timeout_ms: float
+    ) -> list[TopicPartition]:
+        """Return the partitions that have more records than ``ends``, but cannot be read on yet."""
+        lookup = OffsetLookup(self._connections, self.metadata, self._settings)
+        written, _ = await lookup.call_once(dict.fromkeys(ends, LATEST), timeout_ms=timeout_ms)
+        longer = {each: LATEST for each, found in written.items() if found.offset > ends[each]}
+        stable, _ = await self.lookup.call_once(longer, timeout_ms=timeout_ms)
+        return sorted(each for each, found in stable.items() if found.offset < written[each].offset)
 
     def coordinator_for(self, purpose: str) -> GroupCoordinator:
         """Return the group's coordinator; raise :exc:`InvalidRequestError` without a group."""
