@@ -159,7 +159,6 @@ class UntypedConsumerOptions(SchemaOptions, total=False):
     group_instance_id: str | None
     group_assignor: Literal["uniform", "range"] | None
     enable_auto_commit: bool
-    strict_auto_commit: bool
     auto_commit_interval_ms: int
     max_poll_interval_ms: int
     auto_offset_reset: Literal["latest", "earliest", "none"] | None
@@ -536,13 +535,8 @@ class ConsumerSettings(SchemaSettings):
 
     enable_auto_commit: bool = True
     """Automatically commits processed records. A record counts as processed when the application
-    asks for the next one. ``False``: only :meth:`~ottla.client.Consumer.commit` commits.
-    """
-
-    strict_auto_commit: bool = False
-    """Never commits the last record or batch automatically when the consumer stops or
-    unsubscribes. ``False``: it is committed, unless the client
-    [can tell](delivery.md#stopping-a-consumer) that its processing has not finished.
+    asks for the next one, and [not when it stops](delivery.md#stopping-a-consumer). ``False``: only
+    :meth:`~ottla.client.Consumer.commit` commits.
     """
 
     auto_commit_interval_ms: int = 5_000
@@ -741,9 +735,8 @@ class WorkerSettings(SchemaSettings):
     """Converts the bytes of values to application values, instead of ``value_type``."""
 
     group_id: str | None = None
-    """A share group other than the queue's own, which gets every record of the topic, too. It is
-    used with the [settings](configuration.md) that it has, and nothing is created. By default, such
-    a group starts at the end of the topic, and has no back-off and no dead letters.
+    """A share group other than the queue's own, which gets every record of the topic, too. Like a
+    queue, it starts at the first record, retries with a back-off, and has its own dead letters.
     """
 
     allow_auto_create_topics: bool = True
