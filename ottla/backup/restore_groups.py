@@ -21,7 +21,7 @@ from ottla.client.admin.values import CreatedTopic
 from ottla.client.backoff import Retries
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.coordinator.records import read_offset, read_offset_names, split_offset_key
-from ottla.model.errors import GroupIdNotFoundError
+from ottla.model.errors import GroupAuthorizationError, GroupIdNotFoundError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.records import Record, iterate_records
@@ -89,7 +89,13 @@ async def restore_offsets(
         while members and await _members(admin, group) < members and await retries.wait():
             pass
 
-    await for_each(sorted(groups), restore, at_once=GROUPS_AT_ONCE)
+    try:
+        await for_each(sorted(groups), restore, at_once=GROUPS_AT_ONCE)
+    except GroupAuthorizationError as error:
+        raise BackupError(
+            f"cannot restore the groups' offsets: {error}. To restore only the records, add "
+            "--no-offsets"
+        ) from error
 
 
 async def _commit(

@@ -172,3 +172,18 @@ async def test_open_transaction_needs_a_yes_to_be_aborted(script):
     assert "1 partition (web-0)" in await script.stopped("transaction abort pay")
 
     await producer.commit_transaction()
+
+
+async def test_default_that_may_delete_from_a_hidden_topic_needs_a_yes(capfd):
+    world = World()
+    async with world.stack:
+        cluster = await world.start(authorizer_enable="true", allow_everyone_if_no_acl_found="true")
+        await cluster.create("secret")
+        await cluster.write("secret", b"a")
+        script = Script(cluster, capfd)
+        await script.run("acl add nobody read --topic secret --force")
+
+        await script.run("cluster config set log.retention.ms=30d")
+        printed = await script.stopped("cluster config set log.retention.ms=7")
+
+    assert "cannot check whether this change deletes records of secret" in printed

@@ -35,10 +35,19 @@ def test_password_is_in_a_file_of_the_user_alone(worker, tmp_path, monkeypatch, 
     assert capsys.readouterr().out == "shop is running; its topics begin with 'shop.'\n"
 
 
+def test_script_drops_no_slot_without_a_yes(worker, capsys):
+    connect("add", "shop", "--from", ADDRESS)
+
+    assert connect("remove", "shop") == 1
+
+    assert "drops the replication slot of shop" in capsys.readouterr().err
+    assert (list(worker.configs), worker.offsets_forgotten) == (["shop"], [])
+
+
 def test_removed_connector_leaves_neither_slot_nor_offsets_nor_password(worker, tmp_path):
     connect("add", "shop", "--from", "postgres://ann:geheim@127.0.0.1/store")
 
-    assert connect("remove", "shop") == 0
+    assert connect("remove", "shop", "--yes") == 0
 
     assert worker.configs == {}
     assert worker.offsets_forgotten == worker.publications_dropped == ["shop"]
@@ -109,7 +118,7 @@ def test_worker_without_the_plugin_leaves_the_publication_to_the_user(worker, ca
     connect("add", "shop", "--from", ADDRESS)
     worker.has_plugin = False
 
-    assert connect("remove", "shop") == 0
+    assert connect("remove", "shop", "--yes") == 0
     assert "DROP PUBLICATION IF EXISTS ottla_shop;" in capsys.readouterr().err
 
 

@@ -60,8 +60,8 @@ def test_wait_holds_back_a_group_and_a_producer_until_they_can_move(clusters):
     slow.abort_transaction(PATIENCE_S)
     terminal.run(on_page("wait copy "))
     new.write("orders", ["ann"], value="new address")
-    terminal.run(on_page("remove copy"))
-    terminal.run(on_page("remove copy-groups"))
+    terminal.run(on_page("remove copy") + " --yes")
+    terminal.run(on_page("remove copy-groups") + " --yes")
 
     records = new.records("orders")
     values = [value for key, value, *_ in records.values() if key == b"ann"]

@@ -26,8 +26,8 @@ def finish_return(terminal):
     """Call this when the applications have stopped."""
     terminal.run(on_page("wait back"))
     terminal.run(on_page("wait back-groups"))
-    terminal.run(on_page("remove back"))
-    terminal.run(on_page("remove back-groups"))
+    terminal.run(on_page("remove back") + " --yes")
+    terminal.run(on_page("remove back-groups") + " --yes")
 
 
 def _options(option, names):

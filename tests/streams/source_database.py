@@ -98,4 +98,4 @@ def source(server, connect, request):
     with source.connection:
         yield source
         if source.name in [each.name for each in WorkerClient(connect.url).statuses()]:
-            connect("remove", source.name)
+            connect("remove", source.name, "--yes")

@@ -316,7 +316,10 @@ def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):
     source.records("users", 1)
     source.connect("pause", source.name)
 
-    assert source.connect("remove", source.name) == f"{source.name} is removed; its topics remain\n"
+    assert (
+        source.connect("remove", source.name, "--yes")
+        == f"{source.name} is removed; its topics remain\n"
+    )
     assert source.left() == []
     assert list(source.connect.home.glob("ottla/connect/secrets/*")) == []
 
@@ -343,5 +346,5 @@ def test_a_connector_of_the_last_release_is_taken_over_and_removed(source, is_re
         ]
         assert source.connect.warnings(source.name) == ""
 
-    source.connect("remove", source.name)
+    source.connect("remove", source.name, "--yes")
     assert source.left() == []

@@ -171,7 +171,7 @@ def test_lost_slot_is_announced_reported_and_mended_without_deleting_topics(sour
         source.sql("ALTER SYSTEM RESET max_slot_wal_keep_size")
         source.sql("SELECT pg_reload_conf()")
 
-    source.connect("remove", source.name)
+    source.connect("remove", source.name, "--yes")
     assert "an earlier connector" in source.add("--wait")
     follow_advice(source)
 

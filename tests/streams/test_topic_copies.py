@@ -60,7 +60,7 @@ def test_a_copy_has_own_and_inherited_settings_and_large_records(connect, source
     )
     assert said.endswith(difference)
     assert connect("list").endswith(difference)
-    connect("remove", "rows")
+    connect("remove", "rows", "--yes")
 
 
 def test_a_copy_that_cannot_be_created_is_not_created_by_its_first_record(connect, source):
@@ -72,7 +72,7 @@ def test_a_copy_that_cannot_be_created_is_not_created_by_its_first_record(connec
     admin = AdminClient({"bootstrap.servers": connect.broker.kafka_address})
     assert "wide" not in admin.list_topics(timeout=PATIENCE_S).topics
     assert "wide is running" in connect(*add, "--replace")
-    connect("remove", "wide")
+    connect("remove", "wide", "--yes")
 
 
 def test_history_is_appended_to_a_topic_with_records_only_on_request(connect, source):
@@ -85,4 +85,4 @@ def test_history_is_appended_to_a_topic_with_records_only_on_request(connect, so
     assert "already has records in orders" in connect(*add, status=1)
     assert "orders is running" in connect(*add, "--append")
     assert "orders is running" in connect(*add, "--replace")
-    connect("remove", "orders")
+    connect("remove", "orders", "--yes")

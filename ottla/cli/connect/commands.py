@@ -15,7 +15,7 @@ import click
 from ottla.cli.arguments import parse_configs
 from ottla.cli.failure import require_unix
 from ottla.cli.metrics_port import parse_listen_address
-from ottla.cli.options import json_option
+from ottla.cli.options import json_option, yes_option
 from ottla.config.addresses import PORT_MAX, Address
 from ottla.config.quantities import size_bytes_of
 from ottla.connect import mirror, postgres
@@ -431,12 +431,13 @@ def restart(name: str, *, worker: str) -> None:
     help="Keep the replication slot and the publication; PostgreSQL then retains its write-ahead "
     "log.",
 )
+@yes_option
 @_worker_option
-def remove(name: str, *, keep_slot: bool, worker: str) -> None:
+def remove(name: str, *, keep_slot: bool, yes: bool, worker: str) -> None:
     """Remove a connector, but not its topics.
 
-    Its replication slot, publication and secrets are removed too.
+    Its position, replication slot, publication and secrets are removed too, after confirmation.
     """
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
-    work.remove(worker, name, keep_slot=keep_slot)
+    work.remove(worker, name, keep_slot=keep_slot, yes=yes)

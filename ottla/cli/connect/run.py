@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.config.text import NotTextError, decode_text
@@ -23,7 +24,7 @@ from ottla.connect.reports import Report, all_reports, report
 from ottla.connect.secrets import secrets_directory
 from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
 from ottla.connect.worker_client import WorkerClient
-from ottla.model.wording import as_size, named
+from ottla.model.wording import as_size, counted, named
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """What can begin the name of a topic, and be the name of a folder."""
@@ -318,11 +319,13 @@ def restart(url: str, name: str) -> None:
     print(f"{name} is restarted")
 
 
-def remove(url: str, name: str, *, keep_slot: bool) -> None:
+def remove(url: str, name: str, *, keep_slot: bool, yes: bool) -> None:
     """Remove a connector with all that would be in the way of another one of its name."""
     client = WorkerClient(url)
     with explained():
         config = client.config(name)
+        if not keep_slot:
+            confirm_stakes(_stakes_of_removing(client, name, config), f"Remove {name}?", yes=yes)
         _stop(client, name)
         left: list[str] = []
         if not keep_slot:
@@ -341,6 +344,15 @@ def remove(url: str, name: str, *, keep_slot: bool) -> None:
     print(f"{name} is removed; its topics remain")
     for sentence in left:
         say(secrets.redact(sentence, known))
+
+
+def _stakes_of_removing(client: WorkerClient, name: str, config: Mapping[str, str]) -> list[str]:
+    if postgres.reads_postgres(config):
+        lost = "so the changes that it has not read yet are lost; --keep-slot keeps them"
+        return [f"this drops the replication slot of {name}, {lost}"]
+    if not (count := len(client.offsets(name))):
+        return []
+    return [f"{name} forgets {counted(count, 'offset')}, so it would start over if added again"]
 
 
 def _clean_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> list[str]:

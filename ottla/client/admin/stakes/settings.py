@@ -25,13 +25,22 @@ from ottla.model.administration import (
     own_source,
 )
 from ottla.model.errors import InvalidConfigError, OttlaError, UnsupportedVersionError
+from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import counted, named
+from ottla.runtime.bounded_map import for_each
 
 Values: TypeAlias = Mapping[str, str | None]
 """New values by key; ``None`` removes a setting."""
 
+BROKERS_AT_ONCE: Final = 16
+
 _DEFAULT_OF: Final = {key: TOPIC_SETTINGS[key].synonym for key in KEYS if key in TOPIC_SETTINGS}
 _BROKER_KEYS: Final = (*_DEFAULT_OF.values(), RESUME_ROW.key)
+_KINDS_OF_TOPICS: Final[Sequence[Mapping[str, str]]] = (
+    {"cleanup.policy": "compact,delete", "remote.storage.enable": "false"},
+    {"retention.ms": "0"},
+)
+"""The own settings of topics. A default that affects none of these affects no topic."""
 
 
 def changes_of(values: Values) -> list[ConfigChange]:
@@ -150,15 +159,31 @@ def _new_default(entry: ConfigEntry, changed: ConfigResource, values: Values) ->
     return _fallback(entry) if entry.source is own_source(changed) else entry.value
 
 
+async def _hidden_topics(admin: Admin, brokers: Iterable[int], visible: set[str]) -> list[str]:
+    """Return the topics with records on these brokers that the user may not describe."""
+    names = {
+        each.topic_partition.topic
+        for broker in await for_each(brokers, admin.describe_broker, at_once=BROKERS_AT_ONCE)
+        for directory in broker.log_directories
+        for each in directory.partitions
+        if each.high_watermark > each.log_start_offset
+    }
+    return sorted(names - visible - INTERNAL_TOPICS)
+
+
 async def _of_defaults(
     admin: Admin, defaults: Mapping[int, Sequence[Mapping[str, str]]]
 ) -> list[str]:
     """``defaults`` has each broker's values before and after."""
-    if all(before == after for before, after in defaults.values()):
+    if not any(
+        risks_of(Settings(own, before), Settings(own, after), replicas=len(defaults) + 1)
+        for before, after in defaults.values()
+        for own in _KINDS_OF_TOPICS
+    ):
         return []
     topics = {ConfigResource.topic(each.name): each for each in await admin.describe_topics()}
     risks: dict[Risk, list[TopicDescription]] = defaultdict(list)
-    unchecked = []
+    unchecked = await _hidden_topics(admin, defaults, {each.name for each in topics})
     for resource, entries in (await configs_or_errors(admin, list(topics), keys=KEYS)).items():
         if isinstance(entries, OttlaError):
             unchecked.append(resource.name)
