@@ -36,16 +36,17 @@ from ottla.console.clients import (
 from ottla.console.cluster_pages import CLUSTER_PAGES, View
 from ottla.console.download import download_records
 from ottla.console.forms import UnconfirmedError, fingerprint
-from ottla.console.group_resets import ask_to_reset, reset_group
+from ottla.console.group_resets import reset_group
 from ottla.console.group_rows import STATUSES
 from ottla.console.groups import group_page, groups_page, topic_groups_page
 from ottla.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
-from ottla.console.jobs import change_jobs, job_page, jobs_page
+from ottla.console.job_changes import change_jobs, resolve_letters
+from ottla.console.jobs import job_page, jobs_page
 from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
 from ottla.console.prefix import PrefixedRedirects
-from ottla.console.queues import queue_page, queues_page, resolve_letters
+from ottla.console.queues import queue_page, queues_page
 from ottla.console.record import ask_to_send_again, record_page, record_value, send_again
 from ottla.console.records import records_page, send_record
 from ottla.console.schemas import schema_page, subject_page, subjects_page
@@ -105,7 +106,7 @@ PAGES: Final[Sequence[View]] = (
     View("/topics/{topic}/records/{partition}/{offset}/again", ask_to_send_again),
     View("/topics/{topic}/records/{partition}/{offset}/again", send_again, changes=True),
     View("/groups", groups_page),
-    View("/reset-group", ask_to_reset),
+    View("/reset-group", reset_group),
     View("/reset-group", reset_group, changes=True),
     View("/groups/{group:path}", group_page),
     View("/queues", queues_page),

@@ -12,9 +12,13 @@ from ottla.model.group_states import REBALANCING
 
 BEHIND_S: Final = 60
 
+BLOCKED_S: Final = 5
+"""Readers of a busy transactional producer wait for moments all the time."""
+
 STATUSES: Final = {
     "stuck": "bad",
     "unavailable": "bad",
+    "blocked": "warn",
     "behind": "warn",
     "rebalancing": "warn",
     "no consumers": "warn",
@@ -60,17 +64,25 @@ COLUMNS: Final[Mapping[str, Callable[[GroupRow], Any]]] = {
 def group_row(lag: GroupLag, seen: Observation, now_ms: int) -> GroupRow:
     """Return the row of a group. It is stuck by the same rule as in ``ottla doctor``."""
     group, seconds = lag.group, lag.seconds(now_ms)
-    if seen.backlog is not None and seen.backlog.unmoved:
+    if seen.backlog is not None and set(seen.backlog.unmoved).difference(lag.blocked):
         status = "stuck"
     elif lag.unavailable:
         status = "unavailable"
     elif group.state in REBALANCING:
         status = "rebalancing"
-    elif not group.members:
-        status = "no consumers" if lag.records else "idle"
+    elif not group.members and lag.records:
+        status = "no consumers"
+    elif any(it.is_blocked and (it.seconds(now_ms) or 0) >= BLOCKED_S for it in lag.partitions):
+        status = "blocked"
+    elif (seconds or 0) > BEHIND_S:
+        status = "behind"
+    elif group.has_hidden_topics:
+        status = "unknown"
     else:
-        status = "behind" if (seconds or 0) > BEHIND_S else "healthy"
+        status = "healthy" if group.members else "idle"
     note = f"Incomplete: {lag.unavailable[0].error}" if lag.unavailable else ""
+    if group.has_hidden_topics and not note:
+        note = "Incomplete: it reads topics that you may not describe"
     return GroupRow(group.group_id, group.state, status, lag, seconds, note, now_ms)
 
 

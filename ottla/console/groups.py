@@ -23,13 +23,16 @@ from ottla.client.admin.lags import (
     lags_of_groups,
 )
 from ottla.client.admin.pages import PAGE_ITEMS
+from ottla.client.admin.transactions import find_blocking
 from ottla.console.charts import chart
 from ottla.console.group_rows import STATUSES, GroupRow, failed_row, group_row, sorted_rows
+from ottla.console.next_records import next_records
 from ottla.console.page import Page, address, now_ms
 from ottla.console.text import number
 from ottla.console.topics import summary_of
 from ottla.health.group_watch import likeliest_trouble_first
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.replacing import replace
 
 ROWS: Final = 50
 PARTITIONS_SHOWN: Final = 500
@@ -83,7 +86,7 @@ async def topic_groups_page(page: Page) -> Response:
     for row in survey.rows:
         if row.lag is not None and topic in row.topics:
             its = [each for each in row.lag.partitions if each.topic_partition.topic == topic]
-            lag = GroupLag(row.lag.group, its)
+            lag = GroupLag(replace(row.lag.group, has_hidden_topics=False), its)
             rows.append(row._replace(lag=lag, seconds=lag.seconds(row.measured_at_ms)))
     skip, asked = page.asked_number("skip", 0, most=len(rows)), {"sort": page.asked("sort")}
     path = ("topics", topic, "groups")
@@ -117,19 +120,23 @@ async def _group_page(page: Page, name: str) -> Response:
         return page.go_to("queues", name)
     history = await lag_history(admin, name)
     now = now_ms()
-    known = {
-        each.topic_partition: each.records for each in lag.partitions if each.records is not None
-    }
-    viewer.trends.add(name, now, known)
+    viewer.trends.add(lag, now)
     growth = viewer.trends.growth(name)
     partitions = lag.partitions
     if len(partitions) > PARTITIONS_SHOWN:
         partitions = sorted(partitions, key=_urgency)[:PARTITIONS_SHOWN]
+    offsets = {
+        each.topic_partition: each.oldest_offset
+        for each in sorted(partitions, key=_urgency)
+        if each.oldest_offset is not None and not each.is_blocked
+    }
     present = [] if lag.records is None else [(0, lag.records)]
     return await page.render(
         "group.html",
         group=lag.group,
         lag=lag,
+        records=await next_records(page, offsets),
+        blocking=await find_blocking(admin, lag.blocked),
         row=group_row(lag, viewer.watch.observe(lag, now), now),
         partitions=[(each, _trend(growth.get(each.topic_partition))) for each in partitions],
         trend=_trend(sum(growth.values()) if growth else None),

@@ -1,10 +1,10 @@
-"""Pages of queues: the list, the overview of one, and resending or discarding dead letters."""
+"""Pages of queues: the list, and the overview of one."""
 
 from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -13,16 +13,17 @@ from starlette.responses import Response
 from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.jobs import JobCounts
 from ottla.client.admin.offset_sets import OffsetSet
-from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import QueueDescription, describe_queues
 from ottla.client.admin.share_groups import QueuePartition
 from ottla.client.admin.size_limits import TopicUsage, find_usages
+from ottla.client.admin.transactions import find_blocking
 from ottla.console.charts import Chart, chart
-from ottla.console.page import Page, address, now_ms, sentence_of
+from ottla.console.job_changes import RESENT_MAX, topics_mark
+from ottla.console.page import Page, now_ms, sentence_of
 from ottla.console.text import number
 from ottla.delivery.history import MINUTE_MS
 from ottla.health.finding import Severity
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import OttlaError
 from ottla.model.wording import counted
 
 ROWS: Final = 50
@@ -31,10 +32,6 @@ LETTERS_SHOWN: Final = 5
 
 HISTORY_TIMEOUT_S: Final = 1.0
 """A broker that hangs delays the page by this much, which then has no chart."""
-
-RESENT_MAX: Final = 2_000
-"""The most records that one click resends. The console shares its broker's event loop, and this
-work touches single records."""
 
 
 async def queues_page(page: Page) -> Response:
@@ -76,6 +73,7 @@ async def queue_page(page: Page) -> Response:
 async def _queue_page(page: Page, name: str) -> Response:
     admin = await page.admin()
     queue = await admin.describe_queue(name)
+    mark = await topics_mark(admin, queue)
     pending = OffsetSet.parse(queue.dead_letter_ids or ())
     jobs: Sequence[JobDescription] = ()
     why_none, is_day = queue.dead_letter_error, page.asked("chart") == "day"
@@ -91,6 +89,8 @@ async def _queue_page(page: Page, name: str) -> Response:
     return await page.render(
         "queue.html",
         queue=queue,
+        mark=mark,
+        blocking=await find_blocking(admin, queue.blocked_partitions),
         condition=_status(queue, usage),
         usage=usage,
         partitions=_shown_partitions(queue),
@@ -142,56 +142,30 @@ def history_of(minutes: Sequence[JobCounts], wall_ms: int, *, is_day: bool) -> H
     return History(chart(series, number, window_ms=steps * step_ms), sum(finished), sum(failed))
 
 
-async def resolve_letters(page: Page) -> Response:
-    """Resend or discard the letters that a page listed; later ones are not affected."""
-    form, admin = await page.form(), await page.admin()
-    name, action = form.get("queue", ""), form.get("action")
-    ids = OffsetSet.parse(form.get("ids", "").split(","))
-    if action not in ("resend", "discard"):
-        raise InvalidRequestError(f"action is {action!r}; use resend or discard")
-    if action == "resend" and ids.count > RESENT_MAX:
-        raise InvalidRequestError(f"the console resends at most {RESENT_MAX:,} letters at a time")
-    letters = counted(ids.count, "dead letter")
-    back = ("jobs",) if form.get("state") else ("queues", name)
-    asked = {"queue": name, "state": "dead", "find": form.get("find", "")} if len(back) == 1 else {}
-    if not form.get("confirmed"):
-        says = [f"This permanently discards {letters} of queue {name}"]
-        if action == "resend":
-            says = await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
-        if says:
-            return await page.ask(
-                f"Send {letters} again" if action == "resend" else f"Discard {letters}",
-                [sentence_of(each) for each in says],
-                action="/dead-letters",
-                fields={**form, "confirmed": "1"},
-                back=address(*back, **asked),
-                is_dangerous=True,
-                status=409,
-            )
-    resolve = admin.resend_dead_letters if action == "resend" else admin.discard_dead_letters
-    done = await resolve(name, ids.texts())
-    text = (
-        f"{'Resent' if action == 'resend' else 'Discarded'} {counted(done.count, 'dead letter')}."
-    )
-    for letter_id, reason in list(done.skipped.items())[:1]:
-        raise InvalidRequestError(
-            f"{text} Kept {len(done.skipped):,} that could not be resent. Dead letter {letter_id}: "
-            f"{reason}"
-        )
-    return page.go_to(*back, **asked, done=text)
-
-
 def _status(queue: QueueDescription | OttlaError, usage: TopicUsage | None) -> tuple[str, str, str]:
     """Return the level, the text and the explanation of a queue's badge."""
-    if isinstance(queue, OttlaError) or queue.unavailable:
-        error = queue if isinstance(queue, OttlaError) else queue.unavailable[0].error
-        return "bad", "unavailable", sentence_of(error)
+    if isinstance(queue, OttlaError):
+        return "bad", "unavailable", sentence_of(queue)
+    return next(_conditions(queue, usage))
+
+
+def _conditions(
+    queue: QueueDescription, usage: TopicUsage | None
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the badges that apply, the most urgent first."""
+    if queue.unavailable:
+        yield "bad", "unavailable", sentence_of(queue.unavailable[0].error)
+    if queue.topic_error:
+        level, text = ("bad", "no topic") if queue.is_topic_deleted else ("idle", "unknown")
+        yield level, text, sentence_of(queue.topic_error)
     if queue.archiving_error:
-        return "bad", "stuck", sentence_of(queue.archiving_error)
+        yield "bad", "stuck", sentence_of(queue.archiving_error)
     if usage is not None and usage.is_nearly_full:
-        return ("bad", "full", str(usage)) if usage.is_full else ("warn", "nearly full", str(usage))
+        yield ("bad", "full", str(usage)) if usage.is_full else ("warn", "nearly full", str(usage))
+    if queue.blocked:
+        yield "warn", "blocked", f"An open transaction blocks {counted(queue.blocked, 'job')}."
     if queue.unfinished and not queue.members:
-        return "warn", "no workers", ""
+        yield "warn", "no workers", ""
     if queue.dead_letter_ids:
-        return "warn", "dead letters", ""
-    return ("ok", "healthy", "") if queue.members else ("idle", "idle", "")
+        yield "warn", "dead letters", ""
+    yield ("ok", "healthy", "") if queue.members else ("idle", "idle", "")

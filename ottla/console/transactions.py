@@ -10,16 +10,18 @@ from starlette.responses import Response
 from ottla.client.admin.pages import PAGE_ITEMS, in_pages
 from ottla.client.admin.transactions import (
     ABORT_GRACE_MS,
+    OPEN_STATES,
     TransactionDescription,
     TransactionListing,
+    abort_described,
     describe_transactions,
 )
-from ottla.console.page import Page, now_ms
-from ottla.model.errors import OttlaError
-from ottla.model.wording import counted
+from ottla.console.forms import Question
+from ottla.console.page import Page, address, now_ms
+from ottla.model.errors import InvalidTransactionStateError, OttlaError
+from ottla.model.wording import counted, duration, named
 
 ROWS: Final = 100
-OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 DESCRIBING_MAX_S: Final = 4.0
 """Enough for thousands of transactions. Those that are old enough to hang come first."""
@@ -51,15 +53,31 @@ async def transactions_page(page: Page) -> Response:
         skip=skip,
         pages=page.pages(("transactions",), asked, skip=skip, rows=ROWS, count=len(rows)),
         hanging=[name for name, each in opened.items() if each.is_hanging(now)],
+        blocking=[name for name, each in opened.items() if each.is_long_open(now)],
         find=page.asked("find"),
         wants_all=wants_all,
     )
 
 
 async def abort_transaction(page: Page) -> Response:
-    """Abort the open transaction of a transactional id."""
-    name = (await page.form()).get("id", "")
-    await (await page.admin()).abort_transaction(name)
+    """Abort the transaction that the list showed, and not a later one of its producer."""
+    name, admin = (await page.form()).get("id", ""), await page.admin()
+    found = await admin.describe_transaction(name)
+    if found.state != "Ongoing" or found.started_at_ms is None:
+        raise InvalidTransactionStateError(
+            f"nothing was aborted: the transaction of {name} has ended ({found.state})"
+        )
+    age = duration(now_ms() - found.started_at_ms)
+    says = (
+        f"The transaction that {name} has open now began {age} ago, and writes to "
+        f"{named(found.partitions)}. If you abort it, its records are "
+        "discarded, and its producer gets an error."
+    )
+    back = address("transactions")
+    await page.confirm(
+        Question("Abort this transaction", [says], found.identity, back, is_dangerous=True)
+    )
+    await abort_described(admin, found)
     return page.go_to("transactions", done=f"The transaction of {name} was aborted.")
 
 

@@ -398,6 +398,10 @@ class ClassicGroupDescription(Struct, frozen=True, kw_only=True):
     protocol_type: str
     protocol_name: str
     members: Sequence[ClassicMemberDescription]
+    topics: Sequence[str] = ()
+    """The topics that the group reads (:mod:`ottla.coordinator.group_topics`)."""
+    has_hidden_topics: bool = False
+    """Whether some were left out, because the caller may not describe them."""
 
 
 class DescribeClassicGroup(GroupRequest[ClassicGroupDescription], frozen=True, kw_only=True):
@@ -430,6 +434,10 @@ class ConsumerGroupDescription(Struct, frozen=True, kw_only=True):
     assignment_epoch: int
     assignor: str
     members: Sequence[ConsumerMemberDescription]
+    topics: Sequence[str] = ()
+    """The topics that the group reads (:mod:`ottla.coordinator.group_topics`)."""
+    has_hidden_topics: bool = False
+    """Whether some were left out, because the caller may not describe them."""
 
 
 class DescribeConsumerGroup(GroupRequest[ConsumerGroupDescription], frozen=True, kw_only=True):
@@ -452,4 +460,4 @@ class GroupSummary(NamedTuple):
     state: str
     members: int
     topics: Collection[str]
-    """The topics to which the group's members subscribe."""
+    """The topics that the group reads (:mod:`ottla.coordinator.group_topics`)."""

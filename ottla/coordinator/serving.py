@@ -45,6 +45,7 @@ from ottla.coordinator.consumer.member import MemberProfile
 from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.group_table import CommittingGroup, Group, GroupTable, share_group_conflict
+from ottla.coordinator.group_topics import GroupTopics
 from ottla.coordinator.mirrored_commits import mirror_rejections
 from ottla.coordinator.mixed import conversion
 from ottla.coordinator.mixed import requests as mixed_requests
@@ -86,6 +87,7 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.image import ClusterImage
+from ottla.model.replacing import replace
 
 
 class GroupServing:
@@ -97,6 +99,7 @@ class GroupServing:
         groups: GroupTable,
         offsets: CommittedOffsets,
         new_partitions: NewPartitions,
+        topics: GroupTopics,
     ) -> None:
         """Serve these groups; :attr:`image` is to be kept current."""
         self.image = ClusterImage(cluster_id="")
@@ -104,6 +107,7 @@ class GroupServing:
         self._groups = groups
         self._offsets = offsets
         self._new_partitions = new_partitions
+        self._topics = topics
 
     def serve(
         self, token: Token, request: GroupRequest[Any], now_ms: int, effects: Effects
@@ -121,7 +125,8 @@ class GroupServing:
             case DescribeClassicGroup():
                 effects.answer(token, self._describe_classic(request))
             case DescribeConsumerGroup():
-                effects.answer(token, self._known_consumer(request).describe())
+                group = self._known_consumer(request)
+                effects.answer(token, replace(group.describe(), topics=self._topics.of(group)))
             case _:
                 self._serve_member(token, request, now_ms, effects)
 
@@ -325,6 +330,7 @@ class GroupServing:
             else:
                 self._offsets.delete(group.group_id, [topic_partition], effects)
                 outcomes.append(None)
+        self._topics.forget(group.group_id, {each.topic for each in request.partitions}, effects)
         effects.answer(token, outcomes)
 
     # --- Groups ---
@@ -353,7 +359,7 @@ class GroupServing:
     def _describe_classic(self, request: DescribeClassicGroup) -> ClassicGroupDescription:
         group = self._known_committing(request)
         if isinstance(group, ClassicGroup):
-            return classic_requests.describe(group)
+            return replace(classic_requests.describe(group), topics=self._topics.of(group))
         if not group.has_classic_members:
             raise GroupIdNotFoundError(
                 f"Group {request.group_id!r} is a consumer group, not a classic one."
@@ -395,15 +401,14 @@ def listing(group: Group) -> GroupListing:
     )
 
 
-def summary(group: Group) -> GroupSummary:
+def summary(group: Group, topics: GroupTopics) -> GroupSummary:
     """Return a group as metrics have it."""
     if isinstance(group, ConsumerGroup):
-        return group.summary()
+        return group.summary()._replace(topics=topics.of(group))
     if isinstance(group, ShareGroup):
         # Without topics, for which a consumer's lag would be reported.
         return GroupSummary(group.group_id, group.state, group.member_count, ())
-    topics = () if group.is_empty else group.topics or ()
-    return GroupSummary(group.group_id, group.state.value, len(group.members), topics)
+    return GroupSummary(group.group_id, group.state.value, len(group.members), topics.of(group))
 
 
 def _unknown(request: GroupRequest[Any], member_id: str) -> UnknownMemberIdError:

@@ -37,6 +37,7 @@ from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, expiry_of
 from ottla.coordinator.group_table import GroupTable
+from ottla.coordinator.group_topics import GroupTopics
 from ottla.coordinator.loading import ShardLoading
 from ottla.coordinator.losses import Losses, UpdateLosses
 from ottla.coordinator.memory import CoordinatorMemory
@@ -63,6 +64,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.missed_records import Loss
 from ottla.model.shared_map import changed_keys, removed_keys
 from ottla.model.transactions import ProducerIdentity
+from ottla.wire.last_topics import LAST_TOPICS_KEY_PREFIX
 from ottla.wire.missed_records import MISSED_KEY_PREFIX
 
 _NO_IMAGE: Final = ClusterImage(cluster_id="")
@@ -98,7 +100,10 @@ class GroupShard:
         self._losses = Losses(self._offsets)
         self._new_partitions = NewPartitions(self._groups, self._offsets, self._history)
         self._shares = ShareServing(self._groups)
-        self._serving = GroupServing(settings, self._groups, self._offsets, self._new_partitions)
+        self._topics = GroupTopics(self._groups, self._offsets)
+        self._serving = GroupServing(
+            settings, self._groups, self._offsets, self._new_partitions, self._topics
+        )
         self._sweep = ExpirySweep(settings)
         self._waiting: dict[Token, str] = {}
         self._loading: ShardLoading | None = ShardLoading(self._groups, self._offsets)
@@ -111,7 +116,7 @@ class GroupShard:
     @property
     def memory_bytes(self) -> int:
         """The approximate memory of the groups and their offsets."""
-        return self._groups.memory_bytes + self._offsets.memory_bytes
+        return self._groups.memory_bytes + self._offsets.memory_bytes + self._topics.memory_bytes
 
     # --- The log ---
 
@@ -127,6 +132,8 @@ class GroupShard:
             self._new_partitions.replay(value)
         elif key[:2] == MISSED_KEY_PREFIX:
             self._losses.replay(key, value)
+        elif key[:2] == LAST_TOPICS_KEY_PREFIX:
+            self._topics.replay(key, value)
         else:
             self._loading.replay(key, value, self._image)
 
@@ -152,6 +159,7 @@ class GroupShard:
             self._shares.image_changed(
                 self._image, self._groups.group_ids(), missed, now_ms, effects
             )
+        self._topics.loaded(effects)
         self._release_images(self._groups.group_ids())
         self._sweep.begin(now_ms)
         self._memory.shards.add(self)
@@ -166,6 +174,7 @@ class GroupShard:
         yield from self._groups.records()
         yield from self._offsets.records()
         yield from self._losses.records()
+        yield from self._topics.records()
         yield from self._shares.records()
         yield from self._new_partitions.records()
 
@@ -175,7 +184,7 @@ class GroupShard:
         """Take note of topics that came, grew or went, and of other settings of groups."""
         effects = Effects()
         before, self._image = self._image, image
-        self._serving.image = self._losses.image = image
+        self._serving.image = self._losses.image = self._topics.image = image
         for topic_id in removed_keys(before.topic_names, image.topic_names):
             name = before.topic_names[topic_id]
             self._history.note_deletion(name, before.topics[name])
@@ -215,6 +224,7 @@ class GroupShard:
             effects.answer(token, error, after_commit=False)
         self._waiting[token] = request.group_id
         self._groups.check_timeouts(request.group_id, now_ms)
+        self._topics.note(request.group_id, effects)
         self._release_images([request.group_id])
         return self._settled(effects)
 
@@ -260,12 +270,14 @@ class GroupShard:
             assert group is not None, group_id
             group.tick(now_ms, effects)
             self._groups.check_timeouts(group_id, now_ms)
+            self._topics.note(group_id, effects)
         self._release_images(due)
         if self._groups.time.is_correcting:
             self._correct_timestamps(effects)
             return self._settled(effects)
         for group_id in self._sweep.groups_due(now_ms, self._groups.group_ids, self._offsets.count):
             self._expire(group_id, now_ms, effects)
+            self._topics.note(group_id, effects)
         return self._settled(effects)
 
     def resign(self, error: OttlaError) -> Effects:
@@ -308,7 +320,7 @@ class GroupShard:
 
     def summaries(self) -> list[GroupSummary]:
         """Return what metrics show of each group."""
-        return list(map(summary, self._groups))
+        return [summary(group, self._topics) for group in self._groups]
 
     def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, int]]:
         """Yield all that a group has committed; ask nothing in between."""

@@ -87,6 +87,8 @@ def _consumer_group(
         state=group.state,
         protocol_type=CONSUMER_PROTOCOL,
         assignor=group.assignor,
+        topics=group.topics,
+        has_hidden_topics=group.has_hidden_topics,
         epoch=group.group_epoch,
     )
     for member in group.members:
@@ -115,6 +117,8 @@ def _classic_group(
         state=group.state,
         protocol_type=group.protocol_type,
         assignor=group.protocol_name,
+        topics=group.topics,
+        has_hidden_topics=group.has_hidden_topics,
     )
     for member in group.members:
         described_member = response.members.add(

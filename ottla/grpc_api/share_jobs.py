@@ -56,6 +56,7 @@ class ShareJobsMethods:
                 TopicPartition(request.topic, request.partition),
                 _chosen(JobAction, "action", request.action),
                 request.offsets,
+                request.end_offset if request.HasField("end_offset") else None,
             )
             return pb.ChangeJobsResponse(count=count)
 
@@ -74,7 +75,9 @@ class ShareJobsMethods:
                 page = await self._scheduled(request, context)
             except NotLeaderOrFollowerError:
                 return pb.ListScheduledResponse(redirect_to=self._jobs.schedule_leader())
-            response = pb.ListScheduledResponse(total=page.total, next_cursor=page.next_cursor)
+            response = pb.ListScheduledResponse(
+                total=page.total, next_cursor=page.next_cursor, end_offset=page.end_offset
+            )
             for each in page.records:
                 headers = [{"key": key, "value": value} for key, value in each.headers]
                 response.records.add(**asdict(each) | {"headers": headers})
@@ -94,7 +97,11 @@ class ShareJobsMethods:
         context.add_done_callback(lambda _: reservation.release())  # type: ignore[arg-type]
         await reservation.wait(SCHEDULED_PAGE_BYTES_MAX)
         page = await self._jobs.list_scheduled(
-            request.topic, request.cursor, request.limit, request.schedule_ids
+            request.topic,
+            request.cursor,
+            request.limit,
+            request.schedule_ids,
+            request.before_offset,
         )
         size_bytes = sum(each.size_bytes for each in page.records)
         reservation.keep(size_bytes)

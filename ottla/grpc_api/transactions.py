@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ottla.cluster.api.services import Services
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.groups import coordinator_response, coverage_of
 from ottla.grpc_common.mapping import message_of
@@ -93,7 +94,12 @@ class TransactionsServicer(transactions_pb2_grpc.TransactionsServicer):
         self, request: transactions_pb2.AbortTransactionRequest, context: Context
     ) -> transactions_pb2.AbortTransactionResponse:
         async with self._calls.call("AbortTransaction", context):
-            await self._transactions.abort(request.transactional_id)
+            only = None
+            if request.HasField("producer"):
+                only = _producer_in(request.producer), request.started_at_ms
+            await self._transactions.abort(
+                AbortOpenTransaction(transactional_id=request.transactional_id, only=only)
+            )
             return transactions_pb2.AbortTransactionResponse()
 
 

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from ottla.client.admin.queue_state import QueueDescription
+from ottla.client.admin.transactions import TransactionDescription, blocking_text, open_in
 from ottla.health.commands import about
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
+from ottla.health.group_watch import BACKLOG_AGE_MAX_MS
+from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import missed_text
 from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.replacing import replace
 from ottla.model.wording import counted, duration, named, plural
 
 QUEUE_AGE_MAX_S: Final = 900
@@ -54,6 +58,10 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
     for name, backlog in facts.backlogs.items():
         if name not in active:
             continue
+        if set(blocked := facts.blocked.get(name, ())).issuperset(backlog.partitions):
+            behind = f"Group {name} is {duration(backlog.age_ms)} behind, and waits"
+            yield replace(_waiting(behind, blocked, facts), check="groups", group=name)
+            continue
         is_progressing = bool(backlog.watched_ms) and not backlog.unmoved
         problem = f"Group {name} is {duration(backlog.age_ms)} behind"
         if backlog.unmoved:
@@ -82,6 +90,20 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             command=about(empty[0], "ottla group lag NAME"),
             group=empty[0],
         )
+
+
+def _waiting(who: str, partitions: Sequence[TopicPartition], facts: Facts) -> Finding:
+    """Return the finding of a reader that has reached an open transaction."""
+    blocking = open_in(facts.transactions, partitions)
+    name = blocking[0].transactional_id if blocking else ""
+    return Finding(
+        severity=Severity.WARNING,
+        check="transactions",
+        problem=f"{who} in {named(partitions)} for {blocking_text(blocking)}.",
+        remedy="Let its producer end the transaction, or abort it.",
+        command=about(name, "ottla transaction describe NAME") if name else "",
+        transaction=name,
+    )
 
 
 def check_missed_records(facts: Facts) -> Iterator[Finding]:
@@ -113,6 +135,25 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 problem=problem,
                 remedy=remedy,
                 command=about(name, "ottla queue describe NAME"),
+                queue=name,
+            )
+        if queue.is_topic_deleted:
+            yield Finding(
+                severity=Severity.WARNING,
+                check="queues",
+                problem=f"The topic of queue {name} does not exist.",
+                remedy="Create the queue again, or delete the rest of it.",
+                command=about(name, "ottla queue create NAME"),
+                queue=name,
+            )
+        if queue.blocked:
+            who = f"Queue {name} has {counted(queue.blocked, 'blocked job')}, and waits"
+            blocking = open_in(facts.transactions, queue.blocked_partitions)
+            is_long = any(each.is_long_open(facts.now_ms) for each in blocking)
+            yield replace(
+                _waiting(who, queue.blocked_partitions, facts),
+                severity=Severity.WARNING if is_long else Severity.NOTE,
+                check="queues",
                 queue=name,
             )
         if _may_lose_jobs(queue, facts):
@@ -177,14 +218,17 @@ def _problems_of_queue(queue: QueueDescription, now_ms: int) -> Iterator[tuple[S
 
 
 def check_transactions(facts: Facts) -> Iterator[Finding]:
-    """Find transactions that should have ended, for which readers wait.
+    """Find transactions that should have ended, or that have blocked readers for long.
 
     The earliest clock counts, so that no wrong one has a healthy transaction aborted.
     """
     machines = (answer.broker.machine for answer in facts.answers.values())
     now_ms = min([facts.now_ms, *(each.now_ms for each in machines if each and each.now_ms)])
     for transaction in facts.transactions:
-        if transaction.started_at_ms is None or not transaction.is_hanging(now_ms):
+        is_hanging = transaction.is_hanging(now_ms)
+        if transaction.started_at_ms is None or not (
+            is_hanging or transaction.is_long_open(now_ms)
+        ):
             continue
         name = transaction.transactional_id
         problem = (
@@ -192,7 +236,9 @@ def check_transactions(facts: Facts) -> Iterator[Finding]:
             "read_committed consumers are blocked in "
             f"{named(transaction.partitions) or 'its partitions'}."
         )
-        if transaction.state == "Ongoing":
+        if not is_hanging:
+            yield _long_open(transaction, problem, now_ms - transaction.started_at_ms, facts)
+        elif transaction.state == "Ongoing":
             yield Finding(
                 severity=Severity.ERROR,
                 check="transactions",
@@ -200,6 +246,7 @@ def check_transactions(facts: Facts) -> Iterator[Finding]:
                 remedy="Abort it, which discards its records and offsets; its producer must then "
                 "be restarted.",
                 command=about(name, "ottla transaction abort NAME"),
+                transaction=name,
             )
         else:
             yield Finding(
@@ -208,4 +255,27 @@ def check_transactions(facts: Facts) -> Iterator[Finding]:
                 problem=problem,
                 remedy=f"Its outcome is decided ({transaction.state}). It completes when each of "
                 "its partitions has a leader and enough in-sync replicas.",
+                transaction=name,
             )
+
+
+def _long_open(
+    transaction: TransactionDescription, problem: str, open_ms: int, facts: Facts
+) -> Finding:
+    """Some applications commit only every few minutes, so it is a note until a group waits."""
+    name, partitions = transaction.transactional_id, set(transaction.partitions)
+    groups = [each for each, its in facts.blocked.items() if not partitions.isdisjoint(its)]
+    if groups:
+        count = len(groups)
+        problem += (
+            f" {plural(count, 'Group')} {named(groups)} {plural(count, 'waits', 'wait')} for it."
+        )
+    return Finding(
+        severity=Severity.WARNING if groups or open_ms > BACKLOG_AGE_MAX_MS else Severity.NOTE,
+        check="transactions",
+        problem=problem,
+        remedy="Let its producer end it, or abort it. Otherwise it is aborted when it has been "
+        f"open for {duration(transaction.timeout_ms)}.",
+        command=about(name, "ottla transaction describe NAME"),
+        transaction=name,
+    )

@@ -23,7 +23,11 @@ from ottla.client.admin.pages import in_pages
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
 from ottla.client.admin.session import session_of
 from ottla.client.admin.stalled_brokers import describe_fenced
-from ottla.client.admin.transactions import TransactionDescription, describe_transactions
+from ottla.client.admin.transactions import (
+    OPEN_STATES,
+    TransactionDescription,
+    describe_transactions,
+)
 from ottla.client.admin.values import BrokerAddress, ClusterDescription, TopicDescription
 from ottla.client.identity import ClusterIdentity
 from ottla.config.setting_rules import RULED_KEYS
@@ -73,7 +77,6 @@ _SETTINGS: Final = (
     *RULED_KEYS,
 )
 _OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CONFIG)
-_OPEN: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 T = TypeVar("T")
 
@@ -171,6 +174,7 @@ class Collector:
                 if seen.rebalancing_ms
             },
             missed={lag.group.group_id: lag.missed for lag, _ in groups if lag.missed},
+            blocked={lag.group.group_id: lag.blocked for lag, _ in groups if lag.blocked},
             unread=_unread([lag for lag, _ in groups]),
             has_all_readers=self._has_all_readers,
             transactions=tuple(transactions),
@@ -350,7 +354,7 @@ class Collector:
 
     async def _transactions(self) -> list[TransactionDescription]:
         listing = self._admin.list_transactions(
-            states=_OPEN, on_incomplete=partial(self._omissions.add, "some transactions")
+            states=OPEN_STATES, on_incomplete=partial(self._omissions.add, "some transactions")
         )
         listed = await self._seen("transactions", listing) or []
         found = await in_pages(

@@ -5,7 +5,7 @@ Data that is unavailable stays empty, with the reason in :attr:`Facts.unseen`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -105,6 +105,8 @@ class Facts:
     """The backlog of each group that has one."""
     missed: Mapping[str, Mapping[TopicPartition, int]] = field(default_factory=dict)
     """For each group, upper bounds of the records that were deleted before it read them."""
+    blocked: Mapping[str, Sequence[TopicPartition]] = field(default_factory=dict)
+    """For each group, the partitions in which it has reached an open transaction."""
     unread: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """For each topic, the lag of each group that has one."""
     has_all_readers: bool = True

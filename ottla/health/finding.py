@@ -40,6 +40,8 @@ class Finding:
     """The consumer group that it is about, if any."""
     queue: str = ""
     """The queue that it is about, if any."""
+    transaction: str = ""
+    """The transactional id that it is about, if any."""
     connector: str = ""
     """The connector that it is about, if any."""
     topics: tuple[str, ...] = ()

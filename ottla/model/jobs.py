@@ -75,6 +75,8 @@ class ScheduledPage(Struct, frozen=True):
     total: int = 0
     records: list[ScheduledRecord] = []
     next_cursor: bytes = b""
+    end_offset: int = 0
+    """Of the schedule's log, if only the total was requested."""
 
 
 class ScheduledChange(Struct, frozen=True):

@@ -284,7 +284,7 @@ class DescribeGroupRequest(_message.Message):
     def __init__(self, group_id: _Optional[str] = ..., with_history: _Optional[bool] = ..., include_share_groups: _Optional[bool] = ...) -> None: ...
 
 class DescribeGroupResponse(_message.Message):
-    __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id", "history")
+    __slots__ = ("group_id", "type", "state", "protocol_type", "assignor", "epoch", "members", "coordinator_id", "history", "topics", "has_hidden_topics")
     class Member(_message.Message):
         __slots__ = ("member_id", "instance_id", "client_id", "client_host", "rack", "member_epoch", "subscription", "assignment", "target", "is_classic")
         MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
@@ -324,6 +324,8 @@ class DescribeGroupResponse(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     COORDINATOR_ID_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    HAS_HIDDEN_TOPICS_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     type: str
     state: str
@@ -333,7 +335,9 @@ class DescribeGroupResponse(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[DescribeGroupResponse.Member]
     coordinator_id: int
     history: DescribeGroupResponse.History
-    def __init__(self, group_id: _Optional[str] = ..., type: _Optional[str] = ..., state: _Optional[str] = ..., protocol_type: _Optional[str] = ..., assignor: _Optional[str] = ..., epoch: _Optional[int] = ..., members: _Optional[_Iterable[_Union[DescribeGroupResponse.Member, _Mapping]]] = ..., coordinator_id: _Optional[int] = ..., history: _Optional[_Union[DescribeGroupResponse.History, _Mapping]] = ...) -> None: ...
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    has_hidden_topics: bool
+    def __init__(self, group_id: _Optional[str] = ..., type: _Optional[str] = ..., state: _Optional[str] = ..., protocol_type: _Optional[str] = ..., assignor: _Optional[str] = ..., epoch: _Optional[int] = ..., members: _Optional[_Iterable[_Union[DescribeGroupResponse.Member, _Mapping]]] = ..., coordinator_id: _Optional[int] = ..., history: _Optional[_Union[DescribeGroupResponse.History, _Mapping]] = ..., topics: _Optional[_Iterable[str]] = ..., has_hidden_topics: _Optional[bool] = ...) -> None: ...
 
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("group_id",)

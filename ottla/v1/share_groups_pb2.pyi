@@ -253,7 +253,7 @@ class DescribeDeliveryRequest(_message.Message):
 class DescribeDeliveryResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "error", "start_offset", "waiting", "locked", "retrying", "archiving", "archiving_error", "dead", "oldest_timestamp_ms")
+        __slots__ = ("topic", "partition", "error", "start_offset", "waiting", "locked", "retrying", "archiving", "archiving_error", "dead", "oldest_timestamp_ms", "blocked", "end_offset")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
@@ -265,6 +265,8 @@ class DescribeDeliveryResponse(_message.Message):
         ARCHIVING_ERROR_FIELD_NUMBER: _ClassVar[int]
         DEAD_FIELD_NUMBER: _ClassVar[int]
         OLDEST_TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+        BLOCKED_FIELD_NUMBER: _ClassVar[int]
+        END_OFFSET_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         error: _types_pb2.Error
@@ -276,7 +278,9 @@ class DescribeDeliveryResponse(_message.Message):
         archiving_error: str
         dead: int
         oldest_timestamp_ms: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., start_offset: _Optional[int] = ..., waiting: _Optional[int] = ..., locked: _Optional[int] = ..., retrying: _Optional[int] = ..., archiving: _Optional[int] = ..., archiving_error: _Optional[str] = ..., dead: _Optional[int] = ..., oldest_timestamp_ms: _Optional[int] = ...) -> None: ...
+        blocked: int
+        end_offset: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., start_offset: _Optional[int] = ..., waiting: _Optional[int] = ..., locked: _Optional[int] = ..., retrying: _Optional[int] = ..., archiving: _Optional[int] = ..., archiving_error: _Optional[str] = ..., dead: _Optional[int] = ..., oldest_timestamp_ms: _Optional[int] = ..., blocked: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[DescribeDeliveryResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[DescribeDeliveryResponse.Partition, _Mapping]]] = ...) -> None: ...
@@ -384,18 +388,20 @@ class ListJobsResponse(_message.Message):
     def __init__(self, ranges: _Optional[_Iterable[_Union[ListJobsResponse.Range, _Mapping]]] = ...) -> None: ...
 
 class ChangeJobsRequest(_message.Message):
-    __slots__ = ("group_id", "topic", "partition", "action", "offsets")
+    __slots__ = ("group_id", "topic", "partition", "action", "offsets", "end_offset")
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     topic: str
     partition: int
     action: JobAction
     offsets: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, group_id: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[_Union[JobAction, str]] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
+    end_offset: int
+    def __init__(self, group_id: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., action: _Optional[_Union[JobAction, str]] = ..., offsets: _Optional[_Iterable[int]] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class ChangeJobsResponse(_message.Message):
     __slots__ = ("count",)
@@ -427,19 +433,21 @@ class DescribeJobHistoryResponse(_message.Message):
     def __init__(self, minutes: _Optional[_Iterable[_Union[DescribeJobHistoryResponse.Minute, _Mapping]]] = ...) -> None: ...
 
 class ListScheduledRequest(_message.Message):
-    __slots__ = ("topic", "cursor", "limit", "schedule_ids")
+    __slots__ = ("topic", "cursor", "limit", "schedule_ids", "before_offset")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_IDS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     topic: str
     cursor: bytes
     limit: int
     schedule_ids: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, topic: _Optional[str] = ..., cursor: _Optional[bytes] = ..., limit: _Optional[int] = ..., schedule_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    before_offset: int
+    def __init__(self, topic: _Optional[str] = ..., cursor: _Optional[bytes] = ..., limit: _Optional[int] = ..., schedule_ids: _Optional[_Iterable[bytes]] = ..., before_offset: _Optional[int] = ...) -> None: ...
 
 class ListScheduledResponse(_message.Message):
-    __slots__ = ("redirect_to", "total", "records", "next_cursor")
+    __slots__ = ("redirect_to", "total", "records", "next_cursor", "end_offset")
     class Scheduled(_message.Message):
         __slots__ = ("schedule_id", "due_ms", "key", "value", "headers")
         SCHEDULE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -457,11 +465,13 @@ class ListScheduledResponse(_message.Message):
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     NEXT_CURSOR_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     redirect_to: int
     total: int
     records: _containers.RepeatedCompositeFieldContainer[ListScheduledResponse.Scheduled]
     next_cursor: bytes
-    def __init__(self, redirect_to: _Optional[int] = ..., total: _Optional[int] = ..., records: _Optional[_Iterable[_Union[ListScheduledResponse.Scheduled, _Mapping]]] = ..., next_cursor: _Optional[bytes] = ...) -> None: ...
+    end_offset: int
+    def __init__(self, redirect_to: _Optional[int] = ..., total: _Optional[int] = ..., records: _Optional[_Iterable[_Union[ListScheduledResponse.Scheduled, _Mapping]]] = ..., next_cursor: _Optional[bytes] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class ChangeScheduledRequest(_message.Message):
     __slots__ = ("topic", "action", "schedule_ids", "before_offset")

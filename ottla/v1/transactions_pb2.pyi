@@ -97,10 +97,14 @@ class TransactionDescription(_message.Message):
     def __init__(self, transactional_id: _Optional[str] = ..., producer: _Optional[_Union[TransactionalProducer, _Mapping]] = ..., state: _Optional[str] = ..., timeout_ms: _Optional[int] = ..., started_at_ms: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[TransactionDescription.Partition, _Mapping]]] = ...) -> None: ...
 
 class AbortTransactionRequest(_message.Message):
-    __slots__ = ("transactional_id",)
+    __slots__ = ("transactional_id", "producer", "started_at_ms")
     TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     transactional_id: str
-    def __init__(self, transactional_id: _Optional[str] = ...) -> None: ...
+    producer: TransactionalProducer
+    started_at_ms: int
+    def __init__(self, transactional_id: _Optional[str] = ..., producer: _Optional[_Union[TransactionalProducer, _Mapping]] = ..., started_at_ms: _Optional[int] = ...) -> None: ...
 
 class AbortTransactionResponse(_message.Message):
     __slots__ = ()

@@ -27,6 +27,7 @@ from ottla.coordinator.requests import (
     OffsetToCommit,
 )
 from ottla.coordinator.share.requests import AlterShareOffsets, DescribeShareGroup
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.acls import AclFilter, Operation
 from ottla.model.errors import (
     ClusterAuthorizationError,
@@ -125,7 +126,7 @@ def group_that_reads(group_id, topic_ids):
     member = SimpleNamespace(
         assignment=topic_ids, target_assignment=(), subscribed_topic_names=["open", "secret"]
     )
-    return SimpleNamespace(group_id=group_id, members=[member])
+    return SimpleNamespace(group_id=group_id, members=[member], topics=())
 
 
 async def test_deleted_topic_in_an_assignment_does_not_hide_a_group():
@@ -157,11 +158,11 @@ async def test_markers_of_a_client_are_rejected_if_one_of_them_commits():
 
 
 async def test_allowed_abort_reaches_the_coordinator():
-    inner = Service(abort=str)
+    inner, request = Service(abort=str), AbortOpenTransaction(transactional_id="pay")
 
-    await AuthorizedTransactionsService(inner, Cluster("alter cluster").authorizer).abort("pay")
+    await AuthorizedTransactionsService(inner, Cluster("alter cluster").authorizer).abort(request)
 
-    assert inner.calls == [("abort", "pay")]
+    assert inner.calls == [("abort", request)]
 
 
 async def test_idempotent_write_on_the_cluster_is_enough_for_a_producer_id():

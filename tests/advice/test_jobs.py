@@ -107,9 +107,10 @@ def test_console_pages_through_jobs_and_purges_only_after_a_confirmation(broker)
     second = browser.get(unescape(re.search('rel="next" href="([^"]*)"', first.raw)[1]))
     assert [len(re.findall(r"letter-\d+\.", each.text)) for each in (first, second)] == [50, 1]
 
-    assert "51 scheduled jobs" in browser.post("/jobs", **form).text
+    question = browser.post("/jobs", **form)
+    assert "51 scheduled jobs" in question.text
     assert queue.describe().scheduled == 51
-    assert "Purged 51 jobs" in browser.post("/jobs", confirmed="1", **form).text
+    assert "Purged 51 jobs" in browser.confirm("/jobs", question).text
 
 
 def test_console_counts_finished_and_failed_attempts(broker):
@@ -150,7 +151,7 @@ def test_scheduled_jobs_need_the_documented_rights(user, ottla_broker):
         Browser(ottla_broker.http, user="ann:secret"),
         "/jobs?queue=jobs&state=scheduled",
     )
-    form = {"queue": "jobs", "action": "purge", "confirmed": "1"}
+    form = {"queue": "jobs", "action": "purge"}
 
     grant("describe --group jobs", "describe-configs --group jobs")
     assert "may not describe the topic" in browser.post("/jobs", **form).text
@@ -160,6 +161,6 @@ def test_scheduled_jobs_need_the_documented_rights(user, ottla_broker):
     grant("read --topic jobs")
     assert "private" in browser.get(listing).text
     grant("read --group jobs", "write --topic jobs")
-    assert "__scheduled_records" in browser.post("/jobs", **form).text
+    assert "__scheduled_records" in browser.confirm("/jobs", browser.post("/jobs", **form)).text
     grant("write --topic __scheduled_records")
-    assert "Purged 1 job" in browser.post("/jobs", **form).text
+    assert "Purged 1 job" in browser.confirm("/jobs", browser.post("/jobs", **form)).text

@@ -185,10 +185,11 @@ def test_console_shows_dead_letters_as_text_and_sends_them_again(broker, queue):
 
     form = {"queue": queue.name, "ids": "0"}
     assert "Resent 1 dead letter" in browser.post("/dead-letters", action="resend", **form).text
-    assert "Resent 0 dead letters" in browser.post("/dead-letters", action="resend", **form).text
+    assert "Nothing was changed" in browser.post("/dead-letters", action="resend", **form).text
     form = {"queue": queue.name, "ids": "1", "action": "discard"}
-    assert browser.post("/dead-letters", **form).status == 409
-    assert "There are no dead letters" in browser.post("/dead-letters", confirmed="1", **form).text
+    question = browser.post("/dead-letters", **form)
+    assert question.status == 409
+    assert "There are no dead letters" in browser.confirm("/dead-letters", question).text
 
 
 def test_empty_console_page_is_filled_by_its_suggestion(user, ottla_broker):

@@ -40,7 +40,7 @@ def test_group_is_moved_once_its_members_have_left(page: Page, cluster: OttlaClu
     page.wait_for_load_state()
     assert page.locator("td").all_inner_texts() == [f"{topic}-0", "6", "2", "-4"]
     page.get_by_role("button", name="Reset offsets").press("Enter")
-    page.get_by_text("The offsets were reset.").wait_for()
+    page.get_by_text(f"The offsets of group {group} were reset in {topic}-0.").wait_for()
 
     with Admin(cluster.grpc) as admin:
         committed = admin.group_offsets(group)

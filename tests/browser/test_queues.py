@@ -43,7 +43,7 @@ def test_scheduled_jobs_are_found_run_and_cancelled(page, cluster):
     page.keyboard.press("Enter")
     page.locator("mark").wait_for()
     page.get_by_role("button", name="Run now").click()
-    page.get_by_text("Ended the wait of 1 job").wait_for()
+    page.get_by_text("shop.tasks.remind('bob').").wait_for()
     page.get_by_role("link", name="Waiting").click()
     page.get_by_text("'bob'").wait_for()
     page.locator("td.short a").click()

@@ -190,10 +190,10 @@ async def test_goal_becomes_an_offset_that_the_partition_has(
     assert (change, change.difference) == ((WEB_0, 4, new), new - 4)
 
 
-async def test_what_was_never_committed_cannot_be_shifted(cluster: FakeCluster) -> None:  # noqa: F811
+async def test_what_was_never_committed_cannot_be_shifted_back(cluster: FakeCluster) -> None:  # noqa: F811
     async with Admin(cluster.bootstrap) as admin:
         with pytest.raises(InvalidRequestError, match="nothing is committed"):
-            await plan(admin, "mine", ["web"], Shift(1))
+            await plan(admin, "mine", ["web"], Shift(-1))
 
 
 async def test_lag_of_a_group_is_what_it_has_not_committed(trio: FakeCluster) -> None:  # noqa: F811
@@ -206,8 +206,9 @@ async def test_lag_of_a_group_is_what_it_has_not_committed(trio: FakeCluster) ->
     assert [(each.partition, each.committed, each.end, each.lag, each.member) for each in lags] == [
         (0, 4, 10, 6, "-"),
         (1, 0, 0, 0, "-"),
+        (2, None, 0, 0, "-"),
     ]
-    assert sums == [("mine", "Empty", 2, 6)]
+    assert sums == [("mine", "Empty", 3, 6)]
 
 
 async def test_lag_in_seconds_is_the_age_of_the_oldest_record_that_is_left(

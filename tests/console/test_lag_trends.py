@@ -2,23 +2,41 @@
 
 from __future__ import annotations
 
+import pytest
+
+from ottla.client.admin.groups import GroupDescription
+from ottla.client.admin.lags import GroupLag, PartitionLag
 from ottla.console.lag_trends import PAUSE_MAX_MS, LagTrends
 from ottla.model.ids import TopicPartition
+from tests.health.test_checks import member
 
 WEB = TopicPartition("web", 0)
 
 
-def test_lag_that_falls_has_a_negative_growth() -> None:
+def growth(first, second, *, after_ms=2_000, members=1, protocol_type="consumer"):
+    """Return the growth between two committed offsets in a log of 100 records."""
+    present = [member(each) for each in range(members)]
+    group = GroupDescription("g", "classic", "Stable", protocol_type, "", 1, 0, present)
     trends = LagTrends()
-    trends.add("g", 0, {WEB: 100})
-    trends.add("g", 2_000, {WEB: 40})
+    for at_ms, offset in ((0, first), (after_ms, second)):
+        trends.add(
+            GroupLag(group, [PartitionLag(WEB, offset, None, range(100), 100 - offset)]), at_ms
+        )
+    return trends.growth("g")
 
-    assert trends.growth("g") == {WEB: -30}
+
+def test_lag_that_falls_has_a_negative_growth() -> None:
+    assert growth(0, 60) == {WEB: -30}
+
+
+def test_consumer_without_membership_has_a_trend() -> None:
+    assert growth(0, 60, members=0, protocol_type="") == {WEB: -30}
 
 
 def test_growth_is_not_known_after_a_pause() -> None:
-    trends = LagTrends()
-    trends.add("g", 0, {WEB: 100})
-    trends.add("g", PAUSE_MAX_MS + 1, {WEB: 40})
+    assert growth(0, 60, after_ms=PAUSE_MAX_MS + 1) == {}
 
-    assert trends.growth("g") == {}
+
+@pytest.mark.parametrize(("first", "second", "members"), [(0, 60, 0), (60, 0, 0), (60, 0, 1)])
+def test_reset_is_no_trend(first, second, members) -> None:
+    assert growth(first, second, members=members) == {}

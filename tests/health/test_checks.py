@@ -349,6 +349,25 @@ def test_transaction_that_hangs() -> None:
     assert only(replace(SOUND, transactions=(open_one,))).command == "ottla transaction abort pay"
 
 
+@pytest.mark.parametrize(
+    ("minutes", "blocked", "severities"),
+    [
+        (0, {"g": [TopicPartition("web", 0)]}, []),
+        (2, {"g": [TopicPartition("web", 1)]}, [Severity.NOTE]),
+        (2, {"g": [TopicPartition("web", 0)]}, [Severity.WARNING]),
+        (11, {}, [Severity.WARNING]),
+    ],
+)
+def test_transaction_that_blocks_readers_within_its_timeout(minutes, blocked, severities):
+    open_one = TransactionDescription(
+        "pay", 1, 0, "Ongoing", 900_000, NOW_MS - 60_000 * minutes, (TopicPartition("web", 0),)
+    )
+
+    found = examine(replace(SOUND, transactions=(open_one,), blocked=blocked))
+
+    assert [(each.severity, each.transaction) for each in found] == [(s, "pay") for s in severities]
+
+
 def test_decided_transaction_is_not_aborted():
     decided = TransactionDescription("pay", 1, 0, "PrepareCommit", 60_000, NOW_MS - 3_600_000, ())
 

@@ -17,7 +17,7 @@ from ottla.client import (
 )
 from ottla.client.admin.dead_letters import LETTERS_PER_TRANSACTION_MAX
 from ottla.model import dead_letters as names
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError
 from ottla.testing.sandbox_queue import OttlaQueue
 from tests.polling import until
 
@@ -117,10 +117,20 @@ async def test_interrupted_run_is_completed_without_duplicates(queue):
 async def test_concurrent_runs_send_each_letter_once(queue):
     await queue.fail(b"a", b"b")
 
-    results = await asyncio.gather(*(queue.resend() for _ in range(3)), return_exceptions=True)
+    results = await asyncio.gather(*(queue.resend() for _ in range(3)))
 
-    assert all(isinstance(each, OttlaError) for each in results if isinstance(each, Exception))
+    assert sum(each.count for each in results) == 2
     assert await queue.values() == [b"a", b"b"]
+
+
+async def test_concurrent_runs_on_different_letters_all_succeed(queue):
+    values = [b"%d" % number for number in range(8)]
+    await queue.fail(*values)
+
+    results = await asyncio.gather(*(queue.resend([each.decode()]) for each in values))
+
+    assert [each.count for each in results] == [1] * len(values)
+    assert sorted(await queue.values()) == values
 
 
 async def test_letter_that_a_broker_wrote_twice_is_sent_once(queue):

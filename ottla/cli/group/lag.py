@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
@@ -15,6 +15,7 @@ from ottla.client.admin import lags
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupMemberDescription
 from ottla.client.admin.lists import OnIncomplete
+from ottla.client.admin.transactions import blocking_text, find_blocking, open_in
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.missed_records import missed_text
 from ottla.model.wording import named
@@ -64,7 +65,7 @@ async def partition_rows(
     """Return the rows of the groups that are available, and the errors of the others."""
     found = (await lags.lags_of_groups(admin, names)).values()
     groups = [each for each in found if not isinstance(each, OttlaError)]
-    _explain(groups)
+    await _explain(admin, groups)
     now_ms = time.time() * 1000
     rows = [
         PartitionRow(
@@ -87,7 +88,7 @@ async def group_rows(admin: Admin, on_incomplete: OnIncomplete = None) -> list[G
     listed = await admin.list_groups(types=lags.CONSUMER_GROUP_TYPES, on_incomplete=on_incomplete)
     states = {each.group_id: each.state for each in listed}
     found = await lags.lags_of_groups(admin, list(states))
-    _explain(each for each in found.values() if not isinstance(each, OttlaError))
+    await _explain(admin, [each for each in found.values() if not isinstance(each, OttlaError)])
     rows = []
     for name, lag in found.items():
         if not isinstance(lag, OttlaError):
@@ -102,12 +103,18 @@ def _name_of(member: GroupMemberDescription) -> str:
     return member.instance_id or member.client_id or member.member_id
 
 
-def _explain(groups: Iterable[lags.GroupLag]) -> None:
+async def _explain(admin: Admin, groups: Sequence[lags.GroupLag]) -> None:
+    blocking = await find_blocking(admin, [each for lag in groups for each in lag.blocked])
     for lag in groups:
         name = lag.group.group_id
         if missing := lag.unavailable:
             partitions = named([each.topic_partition for each in missing])
             say(f"the lag of group {name} leaves out {partitions}: {missing[0].error}")
+        if lag.group.has_hidden_topics:
+            say(f"the lag of group {name} leaves out topics that you may not describe")
+        if lag.blocked:
+            what = blocking_text(open_in(blocking, lag.blocked))
+            say(f"read_committed consumers of group {name} wait in {named(lag.blocked)} for {what}")
         if lag.missed:
             say(f"group {name} has missed {missed_text(lag.missed)}")
         if not lag.is_exact:

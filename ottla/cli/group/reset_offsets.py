@@ -74,10 +74,21 @@ def reset(
         return
     what = "this offset" if len(changes) == 1 else f"these {len(changes)} offsets"
     confirm(f"Commit {what} for group {name}?", yes=yes)
+    if not yes:
+        check_current(planned, with_admin(connection, lambda to: plan(to, name, topics, goal)))
     offsets = {TopicPartition(each.topic, each.partition): each.new for each in changes}
     with_admin(connection, lambda admin: admin.alter_group_offsets(name, offsets))
     if not as_json:
         print(f"reset the offsets of group {name}")
+
+
+def check_current(shown: ResetPlan, current: ResetPlan) -> None:
+    """Raise :exc:`CommandError` if the offsets or topics have changed since a plan was shown."""
+    if shown.basis != current.basis:
+        raise CommandError(
+            "nothing was changed: the offsets or topics are no longer those that were shown; run "
+            "the command again"
+        )
 
 
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:

@@ -52,11 +52,13 @@ async def change_partition(
     partition: TopicPartition,
     action: pb.JobAction,
     offsets: Sequence[int],
+    *,
+    end_offset: int | None = None,
 ) -> int:
     """Send one request, and return the number of changed jobs."""
     session = session_of(admin)
     request = pb.ChangeJobsRequest(
-        group_id=name, action=action, offsets=offsets, **partition._asdict()
+        group_id=name, action=action, offsets=offsets, end_offset=end_offset, **partition._asdict()
     )
 
     async def change() -> int:
@@ -106,10 +108,13 @@ class Cancellation:
             return True
         return False
 
-    async def scheduled(self, ids: Sequence[bytes] = ()) -> bool:
+    async def scheduled(self, ids: Sequence[bytes] = (), before_offset: int = 0) -> bool:
         """Cancel these scheduled jobs, or all; return whether that is done."""
         request = pb.ListScheduledRequest(
-            topic=self._name, limit=JOBS_PER_REQUEST_MAX, schedule_ids=ids
+            topic=self._name,
+            limit=JOBS_PER_REQUEST_MAX,
+            schedule_ids=ids,
+            before_offset=before_offset,
         )
         with _UnlessUnreadable():
             page = await job_lists.scheduled_jobs(self._admin, request)

@@ -3,8 +3,9 @@
 Letters are resolved in small transactions, each of which contains the resent records and the new
 state of :mod:`ottla.client.admin.letter_topic`. So an interrupted run loses nothing, and the next
 one repeats nothing. All runs on a topic use one transactional id, which fences concurrent ones, and
-read the state only after they have acquired it. A run ends at the letters that existed when it
-began, even if the resent records fail again at once.
+read the state only after they have acquired it. A run that is fenced waits, and continues with what
+is left. It ends at the letters that existed when it began, even if the resent records fail again at
+once.
 
 A letter's headers name the topic that it is resent to. Brokers accept such a letter only from a
 client that may write to that topic (:func:`ottla.model.dead_letters.resend_target`).
@@ -12,6 +13,7 @@ client that may write to that topic (:func:`ottla.model.dead_letters.resend_targ
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
@@ -31,7 +33,7 @@ from ottla.client.admin.queue_creation import topic_exists
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.admin.values import NewTopic
-from ottla.client.backoff import Retries
+from ottla.client.backoff import Backoff, Retries
 from ottla.client.result_records import UNLIMITED_RECORDS_KEPT_MS, Ending, ResultAddress, cursor_key
 from ottla.client.settings import connection_options
 from ottla.model import dead_letters as names
@@ -40,6 +42,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     MessageTooLargeError,
     OttlaError,
+    ProducerFencedError,
     RecordListTooLargeError,
     TopicAlreadyExistsError,
     TransactionAbortableError,
@@ -58,6 +61,11 @@ BYTES_PER_TRANSACTION_MAX: Final = 8 * MIB
 TRANSACTION_TIMEOUT_MS: Final = 20_000
 """The open transaction of a killed run delays the queue's new records for this long."""
 
+TURN_TIMEOUT_MS: Final = 120_000
+"""How long a run keeps trying while concurrent ones fence it before it has resolved anything."""
+
+TURN_DELAY_MAX_MS: Final = 5_000
+
 LISTED_BYTES_MAX: Final = 64 * MIB
 """A list ends after the letter that exceeds this."""
 
@@ -73,6 +81,7 @@ SKIPPED_MAX: Final = 10_000
 _UNADDRESSED_MAX: Final = 100
 """After this many letters without a result, and none with one, the queue is not one of tasks."""
 
+_TURN_DELAY_MS: Final = 500
 _POLL_INTERVAL_MS: Final = 10
 _DIGITS_MAX: Final = 18
 
@@ -162,14 +171,34 @@ async def resolve(
     resend_to: Collection[str] | None,
 ) -> Resolution:
     """Resend letters to their topics if those are in ``resend_to``; with ``None``, discard them."""
-    from ottla.client.producer.producer import Producer  # noqa: PLC0415 -- rarely needed
-
-    wanted = _parsed(ids)
-    if not _selected(await read_state(admin, topic), topic, wanted):
+    state = await read_state(admin, topic)
+    if not (selected := _selected(state, topic, _parsed(ids))):
         return Resolution(0, {})
     await _create_companion(admin, topic)
+    now_ms, tally = session_of(admin).connections.now_ms, _Tally()
+    backoff, deadline_ms = Backoff(_TURN_DELAY_MS, TURN_DELAY_MAX_MS), now_ms() + TURN_TIMEOUT_MS
+    while True:
+        count = tally.count
+        try:
+            async with _producer(admin, topic) as producer:
+                run = _Run(admin, producer, topic, await read_state(admin, topic), tally)
+                if run.state.topic_id == state.topic_id:
+                    await run.resolve(run.state.pending & selected, resend_to)
+        except ProducerFencedError:
+            if tally.count > count:
+                deadline_ms = now_ms() + TURN_TIMEOUT_MS
+            if now_ms() > deadline_ms:
+                raise
+        else:
+            return Resolution(tally.count, tally.skipped)
+        await asyncio.sleep(backoff.random_source.uniform(0, backoff.next_delay_ms()) / 1000)
+
+
+def _producer(admin: ShareGroupAdmin, topic: LetterTopic) -> Producer:
+    from ottla.client.producer.producer import Producer  # noqa: PLC0415 -- rarely needed
+
     session = session_of(admin)
-    async with Producer(
+    return Producer(
         [str(address) for address in session.metadata.addresses()],
         transactional_id=topic.companion.topic,
         transaction_timeout_ms=TRANSACTION_TIMEOUT_MS,
@@ -179,17 +208,7 @@ async def resolve(
         compression_type="zstd",  # a record may have fitted its topic only when compressed
         allow_auto_create_topics=False,
         **connection_options(session.settings),
-    ) as producer:
-        run = _Run(admin, producer, topic, await read_state(admin, topic))
-        selected = _selected(run.state, topic, wanted)
-        if resend_to is None:
-            await end_results(admin, topic, selected)
-        if resend_to is None and topic.is_own:
-            await run.commit(selected, ())
-        else:
-            await run.resolve_each(selected, resend_to)
-        await run.finish()
-    return Resolution(run.count, run.skipped)
+    )
 
 
 async def end_results(admin: ShareGroupAdmin, topic: LetterTopic, offsets: OffsetSet) -> None:
@@ -221,20 +240,41 @@ def ending_of(letter: DeadLetter) -> Ending:
     return Ending("dead", reason, letter.traceback)
 
 
+@dataclass(slots=True)
+class _Tally:
+    """What one call of :func:`resolve` has done so far."""
+
+    count: int = 0
+    skipped: dict[str, str] = field(default_factory=dict)
+    sent: set[int] = field(default_factory=set)
+
+
 class _Run:
-    """One call of :func:`resolve`."""
+    """The work of one producer."""
 
     def __init__(
-        self, admin: ShareGroupAdmin, producer: Producer, topic: LetterTopic, state: LetterState
+        self,
+        admin: ShareGroupAdmin,
+        producer: Producer,
+        topic: LetterTopic,
+        state: LetterState,
+        tally: _Tally,
     ) -> None:
         self.state = state
-        self.count = 0
-        self.skipped: dict[str, str] = {}
+        self._tally = tally
         self._admin = admin
         self._producer = producer
         self._topic = topic
         self._state_offset: int | None = None
-        self._sent: set[int] = set()
+
+    async def resolve(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
+        if resend_to is None:
+            await end_results(self._admin, self._topic, selected)
+        if resend_to is None and self._topic.is_own:
+            await self.commit(selected, ())
+        else:
+            await self.resolve_each(selected, resend_to)
+        await self.finish()
 
     async def resolve_each(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
         chunk: list[DeadLetter] = []
@@ -243,7 +283,7 @@ class _Run:
             async for letter in letters:
                 ready = letter if resend_to is None else await self._complete(letter, resend_to)
                 if isinstance(ready, str):
-                    self.skipped[letter.id] = ready
+                    self._tally.skipped[letter.id] = ready
                 else:
                     chunk.append(ready)
                     size_bytes += ready.size_bytes
@@ -251,7 +291,7 @@ class _Run:
                 if is_full or size_bytes > BYTES_PER_TRANSACTION_MAX:
                     await self._resolve(chunk, resends=resend_to is not None)
                     chunk, size_bytes = [], 0
-                if len(self.skipped) >= SKIPPED_MAX:
+                if len(self._tally.skipped) >= SKIPPED_MAX:
                     break
         await self._resolve(chunk, resends=resend_to is not None)
 
@@ -275,7 +315,7 @@ class _Run:
                 self._topic.companion.topic, state.encode(), partition=0, timestamp_ms=timestamp_ms
             )
         self.state, self._state_offset = state, (await stored).offset
-        self.count += offsets.count
+        self._tally.count += offsets.count
 
     async def finish(self) -> None:
         """Wait until readers see the new state, and delete the records that are not needed."""
@@ -299,7 +339,7 @@ class _Run:
             await admin.delete_records(starts)
 
     async def _resolve(self, letters: Sequence[DeadLetter], *, resends: bool) -> None:
-        new = {_identity(each): each for each in letters if _identity(each) not in self._sent}
+        new = {_identity(each): each for each in letters if _identity(each) not in self._tally.sent}
         try:
             offsets = OffsetSet.parse(each.id for each in letters)
             await self.commit(offsets, list(new.values()) if resends else ())
@@ -308,14 +348,14 @@ class _Run:
             if not isinstance(cause, _OF_ONE_RECORD):
                 raise
             if len(letters) == 1:
-                self.skipped[letters[0].id] = str(cause)
+                self._tally.skipped[letters[0].id] = str(cause)
                 return
             # A record that its topic rejects must not hold back the others.
             await self._resolve(letters[: len(letters) // 2], resends=resends)
             await self._resolve(letters[len(letters) // 2 :], resends=resends)
         else:
-            if len(self._sent) < REMEMBERED_MAX:
-                self._sent.update(new)
+            if len(self._tally.sent) < REMEMBERED_MAX:
+                self._tally.sent.update(new)
 
     async def _complete(self, letter: DeadLetter, topics: Collection[str]) -> DeadLetter | str:
         """Return the letter with its record, or why it cannot be resent."""

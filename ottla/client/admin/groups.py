@@ -73,6 +73,10 @@ class GroupDescription:
     epoch: int
     coordinator_id: int
     members: Sequence[GroupMemberDescription]
+    topics: Sequence[str] = ()
+    """The topics that it has committed for, or that its present or last members subscribe to."""
+    has_hidden_topics: bool = False
+    """Whether it reads further topics, which the user may not describe."""
 
 
 class GroupAdmin(SessionOwner):
@@ -116,7 +120,12 @@ class GroupAdmin(SessionOwner):
             lambda connection: connection.groups.DescribeGroup,
             groups_pb2.DescribeGroupRequest(group_id=group_id, include_share_groups=True),
         )
-        return value_of(GroupDescription, answer, members=list(map(_member, answer.members)))
+        return value_of(
+            GroupDescription,
+            answer,
+            members=list(map(_member, answer.members)),
+            topics=list(answer.topics),
+        )
 
     async def delete_group(self, group_id: str) -> None:
         """Delete a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""

@@ -48,6 +48,9 @@ _SKIPPED_MAX: Final = 100
 _RANGES_MAX: Final = 250
 """Per request; each may have the text of an error."""
 
+_FIRST_CURSOR: Final = bytes(16).hex()
+"""A position before all scheduled jobs."""
+
 _POSITION: Final = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})")
 _LETTER_ID: Final = re.compile(r"([0-9]{1,9}:)?[0-9]{1,18}")
 
@@ -165,18 +168,24 @@ async def _scheduled_page(
         raise InvalidRequestError(f"{cursor[:300]!r} is not a cursor of scheduled jobs") from None
     if not search:
         return await scheduled_jobs(admin, request)
-    if not cursor:
-        ids = [schedule_id_of(search) or search.encode(errors="replace")]
-        exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=ids)
-        if (page := await scheduled_jobs(admin, exact)).jobs:
-            return page
-    request.limit = JOBS_PER_REQUEST_MAX
+    schedule_id = schedule_id_of(search) or search.encode(errors="replace")
+    first: Sequence[JobDescription] = ()
+    if not cursor:  # The job with exactly this id comes first, however late it is due.
+        exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=[schedule_id])
+        first = (await scheduled_jobs(admin, exact)).jobs
+    if len(first) == limit:
+        return JobPage(first, _FIRST_CURSOR)
+
+    def is_wanted(job: JobDescription) -> bool:
+        return _matches(job, search) and schedule_id_of(job.id) != schedule_id
+
+    request.limit, room = JOBS_PER_REQUEST_MAX, limit - len(first)
     page = await scheduled_jobs(admin, request)
-    matching = [index for index, job in enumerate(page.jobs) if _matches(job, search)]
-    if len(matching) > limit:  # Only the broker can make the cursor of a shorter page.
-        request.limit = matching[limit]
+    matching = [index for index, job in enumerate(page.jobs) if is_wanted(job)]
+    if len(matching) > room:  # Only the broker can make the cursor of a shorter page.
+        request.limit = matching[room]
         page = await scheduled_jobs(admin, request)
-    return JobPage([job for job in page.jobs if _matches(job, search)], page.next_cursor)
+    return JobPage([*first, *filter(is_wanted, page.jobs)], page.next_cursor)
 
 
 async def scheduled_jobs(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:

@@ -54,8 +54,8 @@ async def ask_scheduler(
 
 async def count_scheduled(session: AdminSession, topic: str) -> int:
     """Return the number of pending scheduled records for a topic."""
-    request = pb.ListScheduledRequest(topic=topic)
-    return (await ask_scheduler(session, lambda to: to.share_groups.ListScheduled, request)).total
+    total, _ = await schedule_end(session, topic)
+    return total
 
 
 async def change_scheduled(session: AdminSession, request: pb.ChangeScheduledRequest) -> int:
@@ -69,11 +69,20 @@ async def change_scheduled(session: AdminSession, request: pb.ChangeScheduledReq
         request.before_offset = done.resume_before
 
 
-async def purge_scheduled(session: AdminSession, topic: str) -> int:
+async def schedule_end(session: AdminSession, topic: str) -> tuple[int, int]:
+    """Return the number of a topic's scheduled records, and an offset that is after all of them."""
+    request = pb.ListScheduledRequest(topic=topic)
+    found = await ask_scheduler(session, lambda to: to.share_groups.ListScheduled, request)
+    return found.total, found.end_offset
+
+
+async def purge_scheduled(session: AdminSession, topic: str, before_offset: int = 0) -> int:
     """Cancel a topic's scheduled records. If it has none, that needs no right to change them."""
     if not await count_scheduled(session, topic):
         return 0
-    request = pb.ChangeScheduledRequest(topic=topic, action=pb.JOB_ACTION_PURGE)
+    request = pb.ChangeScheduledRequest(
+        topic=topic, action=pb.JOB_ACTION_PURGE, before_offset=before_offset
+    )
     return await change_scheduled(session, request)
 
 

@@ -16,7 +16,7 @@ from ottla.client.admin.job_lists import (
     position_of,
     schedule_id_of,
 )
-from ottla.client.admin.protection import check_not_protected
+from ottla.client.admin.purging import purge
 from ottla.client.admin.queue_state import members_and_partitions
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.model.errors import InvalidRequestError
@@ -58,7 +58,7 @@ class JobAdmin(ShareGroupAdmin):
         Scheduled jobs are sorted by due time, and others by position. ``cursor`` is the
         :attr:`~JobPage.next_cursor` of the previous page. ``search`` selects jobs whose id, task,
         arguments, value, worker or error contains it, in any case; a page examines at most 2,000
-        jobs. The whole id of a scheduled job, or of its task, finds it at once.
+        jobs. The whole id of a scheduled job, or of its task, lists that job first.
         """
         return await job_lists.list_jobs(
             self, name, state, cursor=cursor or "", limit=limit, search=search
@@ -82,19 +82,10 @@ class JobAdmin(ShareGroupAdmin):
     async def purge_queue(self, name: str) -> int:
         """Cancel all waiting, retrying and scheduled jobs, and return their number.
 
-        Workers may stay connected, and keep the jobs that they hold. Dead letters are kept.
+        Workers may stay connected, and keep the jobs that they hold. Dead letters are kept, and
+        so are jobs that an open transaction blocks.
         """
-        _, partitions = await members_and_partitions(self, name)
-        for topic in sorted({each.topic for each in partitions}):
-            await check_not_protected(self, topic, "purged")
-        count = 0
-        async with cancellation(self, name, f"queue {name} was purged") as run:
-            if any(each.topic == name for each in partitions) and not await run.scheduled():
-                count = await job_requests.purge_scheduled(self._usable(), name)
-            for partition in partitions:
-                if not await run.all(partition):
-                    count += await change_partition(self, name, partition, pb.JOB_ACTION_PURGE, ())
-        return count + run.count
+        return await purge(self, name)
 
     async def count_scheduled(self, topic: str) -> int:
         """Return the number of scheduled records that wait for delivery to a topic."""

@@ -1,8 +1,9 @@
 """Consumer lag, for ``ottla group lag``, ``ottla doctor`` and the console.
 
 The lag of a partition is the number of records from the committed offset on, as its leader counts
-them; ``/metrics`` uses the same count. If a member subscribes to a partition and the group has
-never committed there, all its records count, because the group may be stuck at the first one.
+them; ``/metrics`` uses the same count. It covers every partition of the group's topics, which
+its coordinator names (``ottla.coordinator.group_topics``). Where the group has never committed, all
+records count, because it may be stuck at the first one.
 
 A group or a partition that is unavailable affects only its own row.
 """
@@ -10,7 +11,7 @@ A group or a partition that is unavailable affects only its own row.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
@@ -52,6 +53,8 @@ class PartitionLag(NamedTuple):
     error: OttlaError | None = None
     """Why the partition is unavailable; ``None`` also if it was deleted."""
     loss: Loss = Loss()
+    is_blocked: bool = False
+    """The next record begins an open transaction, for which ``read_committed`` consumers wait."""
 
     @property
     def missed(self) -> int:
@@ -78,9 +81,19 @@ class GroupLag(NamedTuple):
 
     @property
     def records(self) -> int | None:
-        """The lag of the available partitions; ``None`` if all are unavailable."""
+        """The lag of the partitions that were measured; ``None`` if none could be."""
         known = [each.records for each in self.partitions if each.records is not None]
-        return sum(known) if known or not self.unavailable else None
+        return sum(known) if known or self.is_complete else None
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether no partition is unavailable, or hidden from the user."""
+        return not (self.unavailable or self.group.has_hidden_topics)
+
+    @property
+    def blocked(self) -> list[TopicPartition]:
+        """The partitions in which the group has reached an open transaction."""
+        return [each.topic_partition for each in self.partitions if each.is_blocked]
 
     @property
     def is_exact(self) -> bool:
@@ -118,10 +131,14 @@ class _Progress(NamedTuple):
 
     @property
     def topics(self) -> set[str]:
-        members = self.group.members
-        assigned = (each for member in members for each in member.assignment)
-        named = {each.topic for each in (*self.committed, *assigned)}
-        return named.union(*(member.topics for member in members))
+        return topics_of(self.group, self.committed)
+
+
+def topics_of(group: GroupDescription, committed: Iterable[TopicPartition]) -> set[str]:
+    """Return the topics that a group reads, also if its coordinator is too old to name them."""
+    assigned = (each for member in group.members for each in member.assignment)
+    named = {each.topic for each in (*committed, *assigned)}
+    return named.union(group.topics, *(member.topics for member in group.members))
 
 
 async def lag_of_group(admin: Admin, name: str) -> GroupLag:
@@ -180,8 +197,7 @@ async def _measure(
 ) -> GroupLag:
     group, committed = progress
     members = {each: member for member in group.members for each in member.assignment}
-    subscribed = {name for member in group.members for name in member.topics}
-    partitions = {*committed, *members}.union(*map(logs.partitions, subscribed))
+    partitions = {*committed, *members}.union(*map(logs.partitions, progress.topics))
     rows = [
         PartitionLag(each, offset, members.get(each), bounds.get(each), loss=loss)
         for each in sorted(partitions)
@@ -194,6 +210,7 @@ async def _measure(
             if row.offsets is not None
         }
     )
+    stable = await logs.stable_ends(each for each, count in counts.items() if count.records)
     return GroupLag(
         group,
         [
@@ -204,6 +221,7 @@ async def _measure(
                 is_exact=count.is_exact,
                 oldest_ms=count.first_timestamp_ms,
                 oldest_offset=count.first_offset,
+                is_blocked=count.first_offset == stable.get(row.topic_partition, -1),
             )
             for row in rows
         ],

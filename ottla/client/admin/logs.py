@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, Self
+from uuid import UUID
 
 from ottla.client.addresses import Address
 from ottla.client.admin.session import session_of
@@ -90,6 +91,7 @@ class Logs:
         """Why partitions are unavailable. They are not requested again."""
         self._admin = admin
         self._retry_ms = retry_s * 1000
+        self.topic_ids: dict[str, UUID] = {}
         self._leaders: dict[str, Sequence[int]] = {}
         self._learn(topics)
 
@@ -117,6 +119,12 @@ class Logs:
         starts = await self._find(dict.fromkeys(partitions, EARLIEST))
         ends = await self._find(dict.fromkeys(starts, LATEST))
         return {each: range(starts[each], max(starts[each], end)) for each, end in ends.items()}
+
+    async def stable_ends(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        """Return where each partition's oldest open transaction begins, or else its end."""
+        requests = {each: question_message(each, LATEST) for each in partitions}
+        found = await self._ask(requests, read_committed=True)
+        return {each: response.offset for each, response in found.items()}
 
     async def epochs_at(self, offsets: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
         """Return the leader epoch of the first record from each offset on, or else the current."""
@@ -170,7 +178,9 @@ class Logs:
         return {each: one.result for each, one in searches.items() if one.result is not None}
 
     def _learn(self, topics: Iterable[TopicDescription]) -> None:
-        self._leaders |= {each.name: [part.leader for part in each.partitions] for each in topics}
+        for each in topics:
+            self._leaders[each.name] = [part.leader for part in each.partitions]
+            self.topic_ids.setdefault(each.name, each.topic_id)
 
     async def _find(
         self, questions: Mapping[TopicPartition, Question]
@@ -179,7 +189,7 @@ class Logs:
         return {each: found.offset for each, found in (await self._ask(requests)).items()}
 
     async def _ask(
-        self, requests: Mapping[TopicPartition, _Request]
+        self, requests: Mapping[TopicPartition, _Request], *, read_committed: bool = False
     ) -> dict[TopicPartition, _Response]:
         connections = session_of(self._admin).connections
         retries = Retries.polling(connections, self._retry_ms, interval_ms=_RETRY_DELAY_MS)
@@ -187,7 +197,9 @@ class Logs:
         left = [each for each in requests if each not in self.errors]
         while left:
             leaders = await self._locate(left)
-            found, errors = await ask_leaders(leaders, partial(self._ask_leader, requests))
+            found, errors = await ask_leaders(
+                leaders, partial(self._ask_leader, requests, read_committed=read_committed)
+            )
             responses |= found
             left = [each for each, error in errors.items() if error.retriable]
             if not left or not await retries.wait():
@@ -223,9 +235,13 @@ class Logs:
         requests: Mapping[TopicPartition, _Request],
         address: Address,
         partitions: Sequence[TopicPartition],
+        *,
+        read_committed: bool,
     ) -> Sequence[_Response]:
         session = session_of(self._admin)
-        request = log_pb2.ListOffsetsRequest(partitions=[requests[each] for each in partitions])
+        request = log_pb2.ListOffsetsRequest(
+            partitions=[requests[each] for each in partitions], read_committed=read_committed
+        )
         try:
             response = await session.call_at(
                 address, lambda to: to.log.ListOffsets, request, timeout_ms=RESPONSE_TIMEOUT_MS

@@ -35,6 +35,7 @@ from ottla.client.admin.share_groups import (
     describe_delivery,
     start_offsets,
 )
+from ottla.client.admin.transactions import TransactionAdmin, blocking_text, find_blocking
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,
@@ -53,6 +54,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from ottla.model.wording import counted, named, plural
 from ottla.runtime.bounded_map import for_each
 
@@ -80,6 +82,9 @@ class QueueDescription:
     """Why the dead letters cannot be counted."""
     scheduled: int | None = 0
     """Scheduled records for the topic of the group's name; ``None`` if that is unknown."""
+    topic_error: str = ""
+    """Why the queue's own topic is not counted: it was deleted, or the user may not describe it."""
+    is_topic_deleted: bool = False
 
     @property
     def topics(self) -> list[str]:
@@ -102,6 +107,23 @@ class QueueDescription:
         return sum(each.retrying for each in self.partitions)
 
     @property
+    def blocked(self) -> int:
+        """Records that wait for an open transaction to end."""
+        return sum(each.blocked for each in self.partitions)
+
+    @property
+    def blocked_partitions(self) -> list[TopicPartition]:
+        """The partitions with such records."""
+        return [each.topic_partition for each in self.partitions if each.blocked]
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether the counts mean anything: a partition was available, or there is none to read."""
+        if not self.partitions:
+            return not self.topic_error
+        return len(self.unavailable) < len(self.partitions)
+
+    @property
     def archiving(self) -> int:
         """Failed records whose dead letter is not yet written."""
         return sum(each.archiving for each in self.partitions)
@@ -115,7 +137,7 @@ class QueueDescription:
     @property
     def unfinished(self) -> int:
         """All records that are neither acknowledged nor dead."""
-        return self.waiting + self.locked + self.retrying + self.archiving
+        return self.waiting + self.locked + self.retrying + self.archiving + self.blocked
 
     @property
     def dead_letter_topic(self) -> str:
@@ -159,7 +181,9 @@ async def list_queues(
     """Return the share groups, and the queues among ``topics`` that no member has joined yet."""
     groups = await admin.list_groups(types=["share"], on_incomplete=on_incomplete)
     found, present = {each.group_id for each in groups}, set(topics)
-    unjoined = [name for name in sorted(present - found) if DEAD_LETTER_PREFIX + name in present]
+    # By the topics of their dead letters, because a queue's own topic may have been deleted.
+    letters = (each for each in present if each.startswith(DEAD_LETTER_PREFIX))
+    unjoined = sorted({each.removeprefix(DEAD_LETTER_PREFIX) for each in letters} - {"", *found})
     settings = await configs_of_existing(
         admin,
         [*map(ConfigResource.group, unjoined)],
@@ -186,7 +210,21 @@ async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
             ids = (await pending_letters(admin, LetterTopic(letters, name))).texts()
         except OttlaError as error:
             why_not = str(error)
-    return QueueDescription(name, members, partitions, configs, ids, why_not, scheduled)
+    queue = QueueDescription(name, members, partitions, configs, ids, why_not, scheduled)
+    if name in topics and name not in queue.topics:
+        try:
+            await admin.describe_topics([name])
+        except UnknownTopicOrPartitionError:
+            return replace(queue, topic_error=f"topic {name} does not exist", is_topic_deleted=True)
+        except OttlaError as error:
+            return replace(queue, topic_error=str(error))
+    return queue
+
+
+async def topic_ids_of(admin: ShareGroupAdmin, queue: QueueDescription) -> list[str]:
+    """Return the ids of the topics to which the ids of a queue's jobs and dead letters refer."""
+    names = sorted(filter(None, {*queue.topics, queue.dead_letter_topic}))
+    return sorted(each.topic_id.hex for each in await describe_existing(admin, names))
 
 
 async def members_and_partitions(
@@ -264,8 +302,18 @@ def purge_summary(queue: QueueDescription) -> str:
     more = ", and those of its unavailable partitions" if queue.unavailable else ""
     return (
         f"a purge cancels the {queue.waiting:,} waiting, {queue.retrying:,} retrying and "
-        f"{scheduled} scheduled jobs of queue {queue.name}{more}; running and dead jobs are kept"
+        f"{scheduled} scheduled jobs of queue {queue.name}{more}; running, dead and later jobs "
+        "are kept"
     )
+
+
+async def blocked_summary(admin: TransactionAdmin, queue: QueueDescription) -> str:
+    """Return what a queue's blocked jobs wait for; empty if it has none."""
+    if not queue.blocked:
+        return ""
+    what = blocking_text(await find_blocking(admin, queue.blocked_partitions))
+    verb = plural(queue.blocked, "is", "are")
+    return f"{counted(queue.blocked, 'job')} of queue {queue.name} {verb} blocked by {what}"
 
 
 async def own_topics(admin: ShareGroupAdmin, name: str) -> list[str]:

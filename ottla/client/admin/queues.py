@@ -69,7 +69,7 @@ class QueueAdmin(ShareGroupAdmin):
 
         Each letter is sent once, even if this call is interrupted, repeated or concurrent. Other
         groups that read the topic also receive the new records. Arguments and errors: as for
-        :meth:`dead_letters`, and ProducerFencedError if a concurrent call has taken over.
+        :meth:`dead_letters`, and ProducerFencedError if concurrent calls hold it up for minutes.
         """
         queue = await queue_state.describe_queue(self, name)
         letters = await queue_state.letters_of(self, name)

@@ -8,16 +8,19 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
+from uuid import UUID
 
 from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import GroupMemberDescription
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRequestError,
     LeaderNotAvailableError,
     NonEmptyGroupError,
+    TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
@@ -48,11 +51,20 @@ class OffsetChange(NamedTuple):
 
 
 class ResetPlan(NamedTuple):
-    """The changes, and their effect in the partitions that have a committed offset."""
+    """The changes, and their effect. Without a commit, a group is at the start of the log."""
 
     changes: Sequence[OffsetChange]
     reread: Count
     skipped: Count
+    topic_ids: Mapping[str, UUID]
+
+    @property
+    def basis(self) -> list[tuple[TopicPartition, UUID, int | None]]:
+        """What a plan was made for. If another plan has a different basis, this one is outdated."""
+        return [
+            (each.topic_partition, self.topic_ids[each.topic_partition.topic], each.committed)
+            for each in self.changes
+        ]
 
     def effect(self) -> str:
         """Return the effect in a sentence; empty if no record is skipped or read again."""
@@ -64,12 +76,12 @@ class ResetPlan(NamedTuple):
         return f"The group will {' and '.join(effects)}." if effects else ""
 
 
-async def check_no_members(admin: Admin, group: str) -> None:
-    """Raise :exc:`NonEmptyGroupError` if the group has members, which would commit over a reset."""
+async def _idle_group(admin: Admin, group: str) -> GroupDescription | None:
+    """Return the group, if it exists. Raise if it has members, which would commit over a reset."""
     try:
         described = await admin.describe_group(group)
     except GroupIdNotFoundError:
-        return
+        return None
     if described.type == "share":
         raise InvalidRequestError(
             f"group {group} is a share group, which has no committed offsets; reset it with "
@@ -82,6 +94,7 @@ async def check_no_members(admin: Admin, group: str) -> None:
             f"{plural(len(members), 'it', 'them')} before resetting offsets"
             f"{static_member_advice(group, members)}"
         )
+    return described
 
 
 def static_member_advice(group: str, members: Sequence[GroupMemberDescription]) -> str:
@@ -98,14 +111,29 @@ def static_member_advice(group: str, members: Sequence[GroupMemberDescription]) 
 async def plan_reset(
     admin: Admin, group: str, target: Target, partitions: Sequence[TopicPartition] | None = None
 ) -> ResetPlan:
-    """Plan a reset of ``partitions``, or of all existing ones that the group has committed for.
+    """Plan a reset of ``partitions``, or of all partitions of the topics that the group reads.
 
     Offsets outside a log become its start or its end. Raises :exc:`NonEmptyGroupError`,
     :exc:`InvalidRequestError`, and the error of an unavailable partition.
     """
-    await check_no_members(admin, group)
+    described = await _idle_group(admin, group)
     committed = {each: at.offset for each, at in (await admin.group_offsets(group)).items() if at}
+    if partitions is None and described is not None:
+        if described.has_hidden_topics:
+            raise TopicAuthorizationError(
+                f"group {group} reads topics that you may not describe, so not all its offsets can "
+                "be reset; specify a topic"
+            )
+        if target.kind != "shift" or target.value > 0:  # Nothing is read again without a commit.
+            partitions = await partitions_of(admin, described)
     return await _plan(admin, committed, target, partitions)
+
+
+async def partitions_of(admin: Admin, group: GroupDescription) -> list[TopicPartition]:
+    """Return the partitions that a group reads, as far as the user may describe them."""
+    topics = sorted(topics_of(group, await admin.group_offsets(group.group_id)))
+    logs = await Logs.of(admin, topics)
+    return [each for topic in topics for each in logs.partitions(topic)]
 
 
 async def plan_queue_reset(
@@ -141,14 +169,13 @@ async def _plan(
         for each, offset in wanted.items()
     ]
     moves = {
-        each.topic_partition: (_within(each.committed, bounds[each.topic_partition]), each.new)
+        each.topic_partition: (_within(each.committed or 0, bounds[each.topic_partition]), each.new)
         for each in changes
-        if each.committed is not None
     }
     reread = await logs.count({each: range(new, old) for each, (old, new) in moves.items()})
     skipped = await logs.count({each: range(old, new) for each, (old, new) in moves.items()})
     logs.check()
-    return ResetPlan(changes, total_of(reread.values()), total_of(skipped.values()))
+    return ResetPlan(changes, total_of(reread.values()), total_of(skipped.values()), logs.topic_ids)
 
 
 async def _wanted(
@@ -176,12 +203,14 @@ async def _wanted(
                 for each, count in (await logs.count(ahead)).items()
             }
         case "shift":
-            if missing := sorted(bounds.keys() - committed.keys()):
+            if target.value <= 0 and (missing := sorted(bounds.keys() - committed.keys())):
                 raise InvalidRequestError(
                     f"cannot shift {named(missing)}: nothing is committed there; select only "
                     "partitions with a committed offset"
                 )
-            return {each: committed[each] + target.value for each in bounds}
+            return {
+                each: committed.get(each, at.start) + target.value for each, at in bounds.items()
+            }
 
 
 def _within(offset: int, offsets: range) -> int:

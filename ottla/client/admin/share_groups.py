@@ -55,6 +55,10 @@ class QueuePartition:
     """The timestamp of the oldest unfinished record."""
     error: str = ""
     """Why the partition is unavailable."""
+    blocked: int = 0
+    """Records that wait for an earlier transaction to end, and are not counted as waiting."""
+    end_offset: int | None = None
+    """The other counts end before this offset."""
 
 
 async def start_offsets(session: AdminSession, group: str) -> dict[TopicPartition, int]:
@@ -131,6 +135,8 @@ def _row(found: _Entry) -> QueuePartition:
         archiving=found.archiving,
         archiving_error=found.archiving_error,
         failed=found.dead,
+        blocked=found.blocked,
+        end_offset=found.end_offset if found.HasField("end_offset") else None,
         oldest_timestamp_ms=found.oldest_timestamp_ms if found.oldest_timestamp_ms >= 0 else None,
     )
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
-from ottla.client.admin.session import AdminSession, SessionOwner
+from ottla.client.admin.session import AdminSession, SessionOwner, session_of
 from ottla.client.coordinators import TransactionCoordinator
 from ottla.grpc_common.mapping import value_of
 from ottla.model.errors import (
@@ -19,6 +21,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import TRANSACTION_STATE
+from ottla.model.wording import named, plural
 from ottla.runtime.bounded_map import for_each
 from ottla.v1 import transactions_pb2
 
@@ -26,6 +29,14 @@ ABORT_GRACE_MS: Final = 10_000
 """How long a transaction may outlast its timeout before it counts as hanging. A coordinator aborts
 it within moments; one that has just taken over gives producers a few more seconds.
 """
+
+LONG_OPEN_MS: Final = 60_000
+"""A transaction that is open for longer is reported. This is the default timeout of clients."""
+
+OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
+
+SEARCHED_MAX: Final = 1_000
+"""The open transactions that are described to find those that block a partition."""
 
 TRANSACTIONS_AT_ONCE: Final = 16
 
@@ -57,6 +68,15 @@ class TransactionDescription:
     """Milliseconds since 1970; ``None``: no transaction is open."""
     partitions: Sequence[TopicPartition]
     """The partitions in the open transaction."""
+
+    @property
+    def identity(self) -> tuple[str, int, int, int | None]:
+        """What distinguishes the open transaction from all others, also of the same producer."""
+        return self.transactional_id, self.producer_id, self.producer_epoch, self.started_at_ms
+
+    def is_long_open(self, now_ms: int) -> bool:
+        """Whether it has blocked read_committed consumers for more than a minute."""
+        return self.started_at_ms is not None and now_ms - self.started_at_ms > LONG_OPEN_MS
 
     def is_hanging(self, now_ms: int) -> bool:
         """Whether the transaction should have ended long ago.
@@ -123,6 +143,56 @@ class TransactionAdmin(SessionOwner):
             lambda connection: connection.transactions.Abort,
             transactions_pb2.AbortTransactionRequest(transactional_id=transactional_id),
         )
+
+
+async def abort_described(admin: TransactionAdmin, transaction: TransactionDescription) -> None:
+    """Abort this transaction; raises :exc:`InvalidTransactionStateError` if it has ended."""
+    request = transactions_pb2.AbortTransactionRequest(
+        transactional_id=transaction.transactional_id,
+        producer=transactions_pb2.TransactionalProducer(
+            producer_id=transaction.producer_id, producer_epoch=transaction.producer_epoch
+        ),
+        started_at_ms=transaction.started_at_ms,
+    )
+    await _coordinator(session_of(admin), transaction.transactional_id).call(
+        lambda connection: connection.transactions.Abort, request
+    )
+
+
+async def find_blocking(
+    admin: TransactionAdmin, partitions: Collection[TopicPartition]
+) -> list[TransactionDescription]:
+    """Return the open transactions in some partitions, as far as they can be seen in time."""
+    with suppress(OttlaError, TimeoutError):
+        async with asyncio.timeout(TRANSACTION_TIMEOUT_S):
+            return open_in(await _open_transactions(admin), partitions) if partitions else []
+    return []
+
+
+async def _open_transactions(admin: TransactionAdmin) -> list[TransactionDescription]:
+    list_open = partial(admin.list_transactions, states=OPEN_STATES, on_incomplete=lambda _: None)
+    if len(listed := await list_open()) > SEARCHED_MAX:
+        listed = await list_open(longer_than_ms=ABORT_GRACE_MS)
+    names = [each.transactional_id for each in listed[:SEARCHED_MAX]]
+    found = await describe_transactions(admin, names)
+    return [each for each in found.values() if not isinstance(each, OttlaError)]
+
+
+def open_in(
+    transactions: Iterable[TransactionDescription], partitions: Iterable[TopicPartition]
+) -> list[TransactionDescription]:
+    """Return those of the transactions that are open in one of the partitions, oldest first."""
+    wanted = set(partitions)
+    found = [each for each in transactions if not wanted.isdisjoint(each.partitions)]
+    return sorted(found, key=lambda each: each.started_at_ms or 0)
+
+
+def blocking_text(transactions: Sequence[TransactionDescription]) -> str:
+    """Return the words that follow "waits for"; with no transactions, they are unknown."""
+    if not transactions:
+        return "an open transaction"
+    names = named([each.transactional_id for each in transactions])
+    return f"the open {plural(len(transactions), 'transaction')} of {names}"
 
 
 async def describe_transactions(

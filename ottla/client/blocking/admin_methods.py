@@ -355,7 +355,7 @@ class AdminMethods(BlockingClient):
         Scheduled jobs are sorted by due time, and others by position. ``cursor`` is the
         :attr:`~JobPage.next_cursor` of the previous page. ``search`` selects jobs whose id, task,
         arguments, value, worker or error contains it, in any case; a page examines at most 2,000
-        jobs. The whole id of a scheduled job, or of its task, finds it at once.
+        jobs. The whole id of a scheduled job, or of its task, lists that job first.
         """
         return self._call(
             self._admin.list_jobs, name, state, cursor=cursor, limit=limit, search=search
@@ -431,7 +431,8 @@ class AdminMethods(BlockingClient):
     def purge_queue(self, name: str) -> int:
         """Cancel all waiting, retrying and scheduled jobs, and return their number.
 
-        Workers may stay connected, and keep the jobs that they hold. Dead letters are kept.
+        Workers may stay connected, and keep the jobs that they hold. Dead letters are kept, and
+        so are jobs that an open transaction blocks.
         """
         return self._call(self._admin.purge_queue, name)
 
@@ -491,7 +492,7 @@ class AdminMethods(BlockingClient):
 
         Each letter is sent once, even if this call is interrupted, repeated or concurrent. Other
         groups that read the topic also receive the new records. Arguments and errors: as for
-        :meth:`dead_letters`, and ProducerFencedError if a concurrent call has taken over.
+        :meth:`dead_letters`, and ProducerFencedError if concurrent calls hold it up for minutes.
         """
         return self._call(self._admin.resend_dead_letters, name, ids)
 

@@ -25,7 +25,12 @@ class JobsService(Protocol):
         """Return at most ``limit`` ranges from the offset ``first`` on."""
 
     async def change_jobs(
-        self, group_id: str, partition: TopicPartition, action: JobAction, offsets: Sequence[int]
+        self,
+        group_id: str,
+        partition: TopicPartition,
+        action: JobAction,
+        offsets: Sequence[int],
+        end_offset: int | None = None,
     ) -> int:
         """Return the number of changed records, once the change is replicated."""
 
@@ -33,7 +38,12 @@ class JobsService(Protocol):
         """Return the minutes in which attempts ended on this broker."""
 
     async def list_scheduled(
-        self, topic: str, cursor: bytes, limit: int, ids: Sequence[bytes] = ()
+        self,
+        topic: str,
+        cursor: bytes,
+        limit: int,
+        ids: Sequence[bytes] = (),
+        before_offset: int = 0,
     ) -> ScheduledPage:
         """Return pending records by due time; with a ``limit`` of 0, only their number."""
 

@@ -379,6 +379,8 @@ class FirstFrom(Struct, frozen=True):
     """Never estimate the count from a sample."""
     measures_bytes: bool = False
     """Return the size of the batches instead of a count and a record."""
+    without_open: bool = False
+    """Do not count the records of open transactions."""
 
 
 class OffsetToFind(Struct, frozen=True):

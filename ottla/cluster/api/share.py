@@ -165,6 +165,8 @@ class DeliveryDescription(Struct, frozen=True, kw_only=True):
     archiving_error: str = ""
     dead: int = 0
     oldest_timestamp_ms: int = -1
+    blocked: int = 0
+    end_offset: int | None = None
 
 
 class DeliveryService(Protocol):

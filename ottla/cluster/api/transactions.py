@@ -15,6 +15,7 @@ from typing import NamedTuple, Protocol
 from msgspec import Struct
 
 from ottla.cluster.api.lists import Listed
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, ProducerId, TopicId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
@@ -92,11 +93,11 @@ class TransactionsService(Protocol):
         and the one returned is that of the next.
         """
 
-    async def abort(self, transactional_id: str) -> None:
+    async def abort(self, request: AbortOpenTransaction) -> None:
         """Abort the transaction that an id has open, for an operator; its producer is fenced.
 
         Raises :exc:`TransactionalIdNotFoundError`, and :exc:`InvalidTransactionStateError` if none
-        is open.
+        is open, or not the one that the request names.
         """
 
     async def list_transactions(

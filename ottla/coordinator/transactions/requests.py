@@ -81,8 +81,12 @@ class CompleteTransaction(ProducerRequest[None], frozen=True, kw_only=True):
 class AbortOpenTransaction(TransactionRequest[None], frozen=True, kw_only=True):
     """Abort what is open, for an operator; its producer is fenced.
 
-    Errors: ``TRANSACTIONAL_ID_NOT_FOUND``, and ``INVALID_TXN_STATE`` if nothing is open.
+    Errors: ``TRANSACTIONAL_ID_NOT_FOUND``, and ``INVALID_TXN_STATE`` if nothing is open, or not the
+    transaction that ``only`` names.
     """
+
+    only: tuple[ProducerIdentity, int] | None = None
+    """The producer and the start time. Not every producer gets a new epoch for each transaction."""
 
 
 class DescribeTransaction(TransactionRequest[TransactionMetadata], frozen=True, kw_only=True):

@@ -466,6 +466,11 @@ def _aborted(
             f"{request.transactional_id!r} has no transaction to abort: its state is "
             f"{known.state.value}"
         )
+    if request.only not in (None, (known.producer, known.started_at_ms)):
+        raise InvalidTransactionStateError(
+            f"that transaction of {request.transactional_id!r} has ended, and another one is open; "
+            "nothing was aborted"
+        )
     return known.fenced(now_ms=now_ms)
 
 

@@ -54,13 +54,19 @@ def count_records(
     *,
     stable_offset: int,
     with_aborted: bool,
+    left_open: Sequence[tuple[int, int]],
     may_sample: bool,
     has_time: Callable[[], bool],
 ) -> RecordCount:
     """See :meth:`ottla.storage.log.log.PartitionLog.count_records`."""
     start, end = max(offsets.start, state.log_start_offset), min(offsets.stop, state.log_end_offset)
     counter = _Counter(
-        state, stable_offset, with_aborted=with_aborted, may_sample=may_sample, has_time=has_time
+        state,
+        stable_offset,
+        with_aborted=with_aborted,
+        left_open=left_open,
+        may_sample=may_sample,
+        has_time=has_time,
     )
     try:
         total = _joined(
@@ -113,6 +119,7 @@ class _Counter:
         stable_offset: int,
         *,
         with_aborted: bool,
+        left_open: Sequence[tuple[int, int]],
         may_sample: bool,
         has_time: Callable[[], bool],
     ) -> None:
@@ -120,6 +127,7 @@ class _Counter:
         self._state = state
         self._stable_offset = stable_offset
         self._with_aborted = with_aborted
+        self._left_open = left_open
         self._has_time = has_time
         self._has_read = False
         self._cuts = state.cuts
@@ -127,6 +135,7 @@ class _Counter:
             not may_sample
             or state.config.compaction is not None
             or state.producer_states.has_markers
+            or bool(left_open)
         )
 
     def count(self, segment: Segment, start: int, end: int) -> CountedRun:
@@ -202,6 +211,8 @@ class _Counter:
     def _aborted(self, batches: _Batches, start: int, end: int) -> Iterator[Aborted]:
         if self._with_aborted or not any(header.is_transactional for _, header in batches):
             return
+        for first_offset, producer_id in self._left_open:
+            yield Aborted(producer_id=producer_id, first_offset=first_offset, last_offset=end)
         for each in aborted_transactions(
             self._state, start_offset=Offset(start), end_offset=Offset(end)
         ):

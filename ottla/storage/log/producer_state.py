@@ -461,6 +461,10 @@ class ProducerStates:
         """Return the first offset and the producer of the oldest transaction without a marker."""
         return self._open.peekitem(0) if self._open else None
 
+    def open_transactions(self) -> Sequence[tuple[Offset, ProducerId]]:
+        """Return the first offset and the producer of each open transaction."""
+        return list(self._open.items())
+
     def last_stable_offset_after(self, completed: CompletedTransaction) -> Offset:
         """Return what the transaction index says of ``completed``: how far it made the log stable.
 

@@ -1,9 +1,9 @@
 """The states and lags of the groups that this broker coordinates, for its metrics and history.
 
 A coordinator knows its groups' committed offsets. It measures the lag in its own replica if that is
-in sync, and otherwise asks the leader. If members subscribe to a partition without a committed
-offset, all its records count, as in ``ottla group lag``, because the group may be stuck at its
-first record.
+in sync, and otherwise asks the leader. In a partition of the group's topics without a committed
+offset, all records count, as in ``ottla group lag``, because the group may be stuck at its first
+record.
 
 The numbers of series are bounded. All lags are measured, in pages, and the healthy ones are omitted
 first (:mod:`ottla.cluster.coordination.coordinator.lag_selection`). A group whose trouble the page
@@ -203,7 +203,7 @@ def _progress(group: GroupSummary, shard: HostedGroups, image: ClusterImage) -> 
         is_current = shard.committed_offset(group.group_id, topic_partition) is not None
         loss = losses.get(topic_partition, Loss()) if is_current else None
         yield _Progress(group.group_id, topic_partition, offset, loss)
-    for topic in sorted(name for name in group.topics if name in image.topics):
+    for topic in (name for name in group.topics if name in image.topics):
         for number in range(len(image.topics[topic].partitions)):
             if (topic_partition := TopicPartition(topic, number)) not in committed:
                 yield _Progress(group.group_id, topic_partition, None)

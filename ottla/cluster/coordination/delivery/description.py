@@ -72,9 +72,9 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
     async def count_from(offset: int) -> OffsetFound:
         first = max(Offset(offset), partition.hosted.start_offset)
         with_aborted = not partition.group.settings.read_committed
-        return await find(FirstFrom(first, partition.committed_end(), with_aborted))
+        return await find(FirstFrom(first, end_offset, with_aborted))
 
-    machine = partition.state.machine
+    machine, end_offset = partition.state.machine, partition.committed_end()
     if machine is None:
         start_offset = await partition.state.initial_offset()
         fresh = await count_from(start_offset)
@@ -82,6 +82,8 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
             start_offset=start_offset,
             waiting=fresh.records or 0,
             oldest_timestamp_ms=fresh.timestamp_ms,
+            blocked=await _blocked(partition, max(start_offset, end_offset), context),
+            end_offset=end_offset,
         )
     start, fresh_offset, ready = machine.start_offset, machine.fresh_offset, machine.ready_records
     counts = machine.locked_records, machine.retrying_records, machine.archiving_records
@@ -98,7 +100,23 @@ async def _describe(partition: SharePartition, context: DeliveryContext) -> Deli
         archiving_error=error,
         dead=dead,
         oldest_timestamp_ms=oldest.timestamp_ms,
+        blocked=await _blocked(partition, max(fresh_offset, end_offset), context),
+        end_offset=end_offset,
     )
+
+
+async def _blocked(partition: SharePartition, first: int, context: DeliveryContext) -> int:
+    """Count the records from ``first`` on that only an open transaction keeps from the group."""
+    end_offset = partition.hosted.high_watermark
+    if first >= end_offset or partition.committed_end() == end_offset:
+        return 0
+    position = FirstFrom(Offset(first), end_offset, without_open=True)
+    (found,) = await context.offsets.list_offsets(
+        [OffsetToFind(partition.topic_partition, position)]
+    )
+    if isinstance(found, OttlaError):
+        raise found
+    return found.records or 0
 
 
 async def sample_delivery(

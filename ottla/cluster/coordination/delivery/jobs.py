@@ -48,7 +48,12 @@ async def list_jobs(
     return ranges[:limit]
 
 
-async def change_jobs(partition: SharePartition, action: JobAction, offsets: Sequence[int]) -> int:
+async def change_jobs(
+    partition: SharePartition,
+    action: JobAction,
+    offsets: Sequence[int],
+    kept_from: int | None = None,
+) -> int:
     """Return the number of changed records, once the coordinator has stored the change."""
     machine = await _started(partition)
     end_offset = partition.deliverable_end()
@@ -59,8 +64,11 @@ async def change_jobs(partition: SharePartition, action: JobAction, offsets: Seq
     machine.delete_before(partition.hosted.start_offset)
     fresh = range(0)
     if action is JobAction.PURGE:
+        end_offset = max(end_offset, machine.fresh_offset)
+        if kept_from is not None:
+            end_offset = max(machine.start_offset, min(end_offset, kept_from))
         fresh = range(machine.fresh_offset, end_offset)
-        count = machine.skip(machine.start_offset, max(end_offset, fresh.start)) - len(fresh)
+        count = machine.skip(machine.start_offset, end_offset) - len(fresh)
     elif action is JobAction.CANCEL:
         count = machine.cancel([offset for offset in offsets if offset < end_offset])
     else:

@@ -43,7 +43,13 @@ _POSITION_BYTES: Final = 16
 
 
 async def list_scheduled(
-    schedule: Schedule, topic: str, cursor: bytes, limit: int, ids: Sequence[bytes]
+    schedule: Schedule,
+    topic: str,
+    cursor: bytes,
+    limit: int,
+    ids: Sequence[bytes],
+    *,
+    before_offset: int,
 ) -> ScheduledPage:
     """Return the earliest records after ``cursor``; with ``ids``, only of those."""
     timetable, records, size_bytes = schedule.timetable, [], 0
@@ -61,6 +67,8 @@ async def list_scheduled(
             payload = due.payload
             # Records for a deleted topic of the same name are not for this topic's readers.
             if payload is None or payload.topic_id != target.topic_id.bytes:
+                continue
+            if 0 < before_offset <= entry_offset(due.entry):
                 continue
             schedule_id, due_ms = due.key.partition(b"/")[2], entry_due_ms(due.entry)
             records.append(

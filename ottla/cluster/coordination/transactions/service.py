@@ -228,9 +228,8 @@ class BrokerTransactionsService:
             async with asyncio.timeout(timeout_ms / 1000):
                 await self._shard(transactional_id).ended(transactional_id)
 
-    async def abort(self, transactional_id: str) -> None:
-        abortion = AbortOpenTransaction(transactional_id=transactional_id)
-        await self._shard(transactional_id).submit(abortion)
+    async def abort(self, request: AbortOpenTransaction) -> None:
+        await self._shard(request.transactional_id).submit(request)
 
     # --- Descriptions ---
 

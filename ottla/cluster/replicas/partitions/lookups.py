@@ -118,19 +118,27 @@ class Lookups:
         return size_bytes + await self._archived(measuring)
 
     async def count(
-        self, offset: int, *, with_aborted: bool, exactly: bool, has_time: Callable[[], bool]
+        self,
+        offset: int,
+        *,
+        with_aborted: bool,
+        without_open: bool,
+        exactly: bool,
+        has_time: Callable[[], bool],
     ) -> Counted:
         """Count the records from ``offset``; see :mod:`ottla.storage.log.counting`."""
         log, end = self._log, self._end_offset
         if offset >= end:  # Most groups have no lag in most partitions.
             return Counted(0, None, is_exact=True)
         stable_offset = log.last_stable_offset(self._partition.served_high_watermark)
+        left_open = log.producer_states.open_transactions() if without_open else ()
 
         def count(start: Offset) -> Counted:
             records, first_offset, is_exact = log.count_records(
                 range(start, end),
                 stable_offset=stable_offset,
                 with_aborted=with_aborted,
+                left_open=left_open,
                 may_sample=not exactly,
                 has_time=has_time,
             )

@@ -19,6 +19,7 @@ from ottla.cluster.api.transactions import (
 from ottla.cluster.serving.access.authorizer import Authorizer, CallerAccess, allowed, merged
 from ottla.cluster.serving.access.share_groups import submit_share_request
 from ottla.coordinator.requests import (
+    ClassicGroupDescription,
     CommitOffsets,
     CommittedOffset,
     ConnectionClosed,
@@ -46,6 +47,7 @@ from ottla.coordinator.share.requests import (
     ShareHeartbeat,
     ShareRequest,
 )
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import OperationNotAttemptedError, OttlaError, TopicAuthorizationError
 from ottla.model.ids import BrokerId, TopicPartition
@@ -53,6 +55,7 @@ from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
 T = TypeVar("T")
+Described = TypeVar("Described", ClassicGroupDescription, ConsumerGroupDescription)
 
 _NOT_ATTEMPTED: Final = OperationNotAttemptedError(
     "no partition was added, because another partition in the request was rejected"
@@ -119,7 +122,9 @@ class AuthorizedGroupsService:
             access = CallerAccess(self._authorizer.rules, CALLER.get())
             answer = await self._inner.submit(replace(request, access=access))
         elif isinstance(request, DescribeConsumerGroup):
-            answer = await self._describe(request)
+            answer = self._with_visible_topics(await self._describe(request))
+        elif isinstance(request, DescribeClassicGroup):
+            answer = self._with_visible_topics(await self._inner.submit(request))
         elif isinstance(request, ShareRequest):
             answer = await submit_share_request(request, self._inner, self._authorizer)
         else:
@@ -142,6 +147,13 @@ class AuthorizedGroupsService:
             )
         ]
         return replace(listed, entries=visible)
+
+    def _with_visible_topics(self, group: Described) -> Described:
+        allows = self._authorizer.allows_topic
+        visible = [name for name in group.topics if allows(Operation.DESCRIBE, name)]
+        if len(visible) == len(group.topics):
+            return group
+        return replace(group, topics=visible, has_hidden_topics=True)
 
     async def _describe(self, request: DescribeConsumerGroup) -> ConsumerGroupDescription:
         group = await self._inner.submit(request)
@@ -252,9 +264,9 @@ class AuthorizedTransactionsService:
             transactional_id, producer, commit=commit, raise_epoch=raise_epoch
         )
 
-    async def abort(self, transactional_id: str) -> None:
+    async def abort(self, request: AbortOpenTransaction) -> None:
         self._authorizer.check(Operation.ALTER, CLUSTER)
-        await self._inner.abort(transactional_id)
+        await self._inner.abort(request)
 
     async def list_transactions(
         self,

@@ -40,11 +40,16 @@ class AuthorizedJobsService:
         return await self._inner.list_jobs(group_id, partition, state, first, limit)
 
     async def change_jobs(
-        self, group_id: str, partition: TopicPartition, action: JobAction, offsets: Sequence[int]
+        self,
+        group_id: str,
+        partition: TopicPartition,
+        action: JobAction,
+        offsets: Sequence[int],
+        end_offset: int | None = None,
     ) -> int:
         self._check_group(Operation.READ, group_id)
         self._check_topic(Operation.READ, partition.topic)
-        return await self._inner.change_jobs(group_id, partition, action, offsets)
+        return await self._inner.change_jobs(group_id, partition, action, offsets, end_offset)
 
     async def history(self, group_id: str, topic: str) -> Sequence[MinuteCounts]:
         self._check_group(Operation.DESCRIBE, group_id)
@@ -52,10 +57,15 @@ class AuthorizedJobsService:
         return await self._inner.history(group_id, topic)
 
     async def list_scheduled(
-        self, topic: str, cursor: bytes, limit: int, ids: Sequence[bytes] = ()
+        self,
+        topic: str,
+        cursor: bytes,
+        limit: int,
+        ids: Sequence[bytes] = (),
+        before_offset: int = 0,
     ) -> ScheduledPage:
         self._check_topic(Operation.READ if limit else Operation.DESCRIBE, topic)
-        return await self._inner.list_scheduled(topic, cursor, limit, ids)
+        return await self._inner.list_scheduled(topic, cursor, limit, ids, before_offset)
 
     async def change_scheduled(
         self, topic: str, action: JobAction, ids: Sequence[bytes], before_offset: int

@@ -49,18 +49,28 @@ class BrokerJobsService:
         return await delivered.list_jobs(loaded, state, first, limit)
 
     async def change_jobs(
-        self, group_id: str, partition: TopicPartition, action: JobAction, offsets: Sequence[int]
+        self,
+        group_id: str,
+        partition: TopicPartition,
+        action: JobAction,
+        offsets: Sequence[int],
+        end_offset: int | None = None,
     ) -> int:
         _check_selection(action, offsets)
         self._check_protection(partition.topic, action)
         loaded = self._delivery.load(group_id, partition)
-        return await delivered.change_jobs(loaded, action, offsets)
+        return await delivered.change_jobs(loaded, action, offsets, end_offset)
 
     async def history(self, group_id: str, topic: str) -> Sequence[MinuteCounts]:
         return self._delivery.history(group_id, topic)
 
     async def list_scheduled(
-        self, topic: str, cursor: bytes, limit: int, ids: Sequence[bytes] = ()
+        self,
+        topic: str,
+        cursor: bytes,
+        limit: int,
+        ids: Sequence[bytes] = (),
+        before_offset: int = 0,
     ) -> ScheduledPage:
         check_topic_name(topic)
         _check_limit(limit)
@@ -69,9 +79,13 @@ class BrokerJobsService:
             return ScheduledPage()
         schedule = await self._scheduler.loaded()
         if not limit:
-            return ScheduledPage(schedule.timetable.pending_of(topic))
+            return ScheduledPage(
+                schedule.timetable.pending_of(topic), end_offset=schedule.log.end_offset
+            )
         async with self._scans:
-            return await scheduled.list_scheduled(schedule, topic, cursor, limit, ids)
+            return await scheduled.list_scheduled(
+                schedule, topic, cursor, limit, ids, before_offset=before_offset
+            )
 
     async def change_scheduled(
         self, topic: str, action: JobAction, ids: Sequence[bytes], before_offset: int

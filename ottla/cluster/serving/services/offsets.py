@@ -189,6 +189,7 @@ class BrokerOffsetsService:
             records, found, is_exact = await lookups.count(
                 position.offset,
                 with_aborted=position.with_aborted,
+                without_open=position.without_open,
                 exactly=position.counts_exactly,
                 has_time=lambda: self._clock.now_ms() < counting_until_ms,
             )

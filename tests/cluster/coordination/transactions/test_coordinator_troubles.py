@@ -7,6 +7,7 @@ import weakref
 import pytest
 
 from ottla.cluster.coordination.transactions.markers import MARKERS_LATE_MS
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
     DiskFullError,
@@ -44,7 +45,7 @@ async def until_committed(world):
 
 
 async def test_operator_aborts_an_open_transaction_and_fences_its_producer(world, producer):
-    await world.transactions.abort(ID)
+    await world.transactions.abort(AbortOpenTransaction(transactional_id=ID))
 
     await until(lambda: world.leader(ME).markers)
     assert not world.leader(ME).markers[0].commit
