@@ -39,6 +39,9 @@ def in_central_europe():
         "2026-01-31 07:00:00 -0500",
         "20260131T120000Z",
         "2026-01-31 13:00",
+        "2026-1-31 13:00",
+        "2026-01-31 7:00 -05:00",
+        "2026-2-1T0:00:00+12",
         " 2026-01-31t12:00:00,000z ",
     ],
 )
@@ -72,6 +75,10 @@ def test_spellings_of_a_time_agree(text):
 def test_implausible_or_ambiguous_time_is_rejected(text, remedy):
     with pytest.raises(ValueError, match=remedy):
         timestamp_of(text, now_ms=0)
+
+
+def test_now_is_a_time():
+    assert timestamp_of("Now", now_ms=NOON_MS) == NOON_MS
 
 
 @given(st.integers(10**12, 4 * 10**12))

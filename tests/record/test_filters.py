@@ -105,10 +105,17 @@ def test_text_is_found_in_any_letter_case_on_request(value: str) -> None:
     assert not wanted.matches(BINARY._replace(value=value.replace(".", "-").encode()))
 
 
-def test_end_time_is_inclusive() -> None:
-    wanted = RecordFilter(until_ms=5)
+def test_both_times_are_inclusive() -> None:
+    wanted = RecordFilter(since_ms=4, until_ms=5)
 
-    assert [wanted.matches(BINARY._replace(timestamp_ms=at)) for at in (5, 6)] == [True, False]
+    assert [at for at in range(9) if wanted.matches(BINARY._replace(timestamp_ms=at))] == [4, 5]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "latin-1"])
+def test_field_is_found_after_a_byte_order_mark_and_in_latin_1(encoding: str) -> None:
+    record = BINARY._replace(value='{"name": "Größe"}'.encode(encoding))
+
+    assert RecordFilter(field="name=Größe").matches(record)
 
 
 @pytest.mark.parametrize(
