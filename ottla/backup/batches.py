@@ -9,13 +9,14 @@ A backup has the batches as the leader had them. Two steps follow, each a genera
 
 Then :func:`ottla.storage.chunks.batches.contiguous` fills the missing offsets with empty batches.
 
-Records are decoded only in markers, and in a batch that is divided by the start or end of the log.
+A restore decodes records only in markers, and in a batch that the log's start or end divides.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct
@@ -44,6 +45,9 @@ RUN_BYTES_MAX: Final = 4 * MIB
 
 RUN_BATCHES_MAX: Final = 4_096
 """Batches that are appended at a time: some milliseconds of a broker's event loop."""
+
+DISORDER_MS: Final = 60_000
+"""Producers that write at the same time are out of order by less."""
 
 
 class Cut(Struct, frozen=True, kw_only=True):
@@ -107,6 +111,24 @@ def _first_late_offset(content: Buffer, until_ms: int) -> int:
         return batch.header.base_offset
     late = (each.offset for each in iterate_records(batch) if each.timestamp_ms > until_ms)
     return next(late, batch.header.next_offset)
+
+
+def has_stranded_records(content: Buffer, until_ms: int) -> bool:
+    """Return whether a chunk has a record up to ``until_ms`` that follows a far later one."""
+    batches = (each for each in batches_in(content) if not each.header.is_control)
+    late = next((each for each in batches if each.header.max_timestamp > until_ms), None)
+    if late is None:
+        return False
+    times_ms = chain(  # Only one batch is decoded.
+        (record.timestamp_ms for record in iterate_records(late)),
+        (batch.header.max_timestamp for batch in batches),
+    )
+    latest_ms = until_ms
+    for time_ms in times_ms:
+        if time_ms <= until_ms < latest_ms and time_ms < latest_ms - DISORDER_MS:
+            return True
+        latest_ms = max(latest_ms, time_ms)
+    return False
 
 
 def without_repeats(batches: Iterable[RecordBatch]) -> Iterator[RecordBatch]:

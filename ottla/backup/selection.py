@@ -8,7 +8,15 @@ from contextlib import contextmanager
 from itertools import dropwhile
 from typing import Final
 
-from ottla.backup.batches import Cut, committed, find_cut, outcomes_of, up_to, without_repeats
+from ottla.backup.batches import (
+    Cut,
+    committed,
+    find_cut,
+    has_stranded_records,
+    outcomes_of,
+    up_to,
+    without_repeats,
+)
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
@@ -222,7 +230,7 @@ class Selection:
 
     def _until_warnings(self, until_ms: int) -> Iterator[str]:
         number = self.manifest.number
-        if disordered := [each.name for each in self.topics if _is_disordered(each, until_ms)]:
+        if disordered := [each.name for each in self.topics if self._is_disordered(each, until_ms)]:
             yield (
                 f"in {named(disordered)}, records from before the time of --until follow one with "
                 "a later timestamp, and are not restored; a restore without --until has them"
@@ -241,6 +249,17 @@ class Selection:
                 f"the records of {named(deleted)} were deleted before backup {number}; "
                 f"--backup {self._earlier.number} has them"
             )
+
+    def _is_disordered(self, topic: TopicBackup, until_ms: int) -> bool:
+        """Whether records are in time, but follow a later one, as after a wrong clock."""
+        for partition in topic.partitions:
+            intact = (each for each in partition.chunks if each.file not in self.skipped)
+            late = list(dropwhile(lambda each: each.max_timestamp_ms <= until_ms, intact))
+            if any(each.records and each.max_timestamp_ms <= until_ms for each in late):
+                return True
+            if late and has_stranded_records(self._read(late[0]), until_ms):
+                return True
+        return False
 
     def before_recreation(self) -> int | None:
         """Return the newest backup with another topic of the selected topic's name."""
@@ -289,15 +308,6 @@ class Selection:
                 )
             )
         ]
-
-
-def _is_disordered(topic: TopicBackup, until_ms: int) -> bool:
-    """Whether a whole chunk is in time, but follows a later record, as after a wrong clock."""
-    return any(
-        chunk.records and chunk.max_timestamp_ms <= until_ms
-        for partition in topic.partitions
-        for chunk in dropwhile(lambda each: each.max_timestamp_ms <= until_ms, partition.chunks)
-    )
 
 
 @contextmanager

@@ -24,14 +24,12 @@ from msgspec import Struct
 from ottla.config.points_in_time import iso_moment_of
 from ottla.model.errors import InvalidRecordError
 from ottla.record.declared_types import TYPES_HEADER
-from ottla.record.text_search import finder_of
+from ottla.record.text_search import OBJECT_OR_LIST, finder_of
 from ottla.record.varint import encode, read_varint, read_varlong
 
 _RARELY_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
 _RARE_ESCAPE: Final = re.compile(rb"\\u00(?i:2[0de]|3[0-9a]|[46][1-9a-f]|[57][0-9a]|5f)")
 """Of those characters. JSON allows it, but no common encoder writes it."""
-_OBJECT_OR_LIST: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*[{\[]")
-""".NET may write a byte order mark."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]{0,399})(\.[0-9]{1,400})?([eE][-+]?[0-9]{1,3})?")
 _MOMENT_CHARACTERS_MAX: Final = 40
 _BINARY: Final = "0x"
@@ -224,7 +222,7 @@ def _has_header(record: Content, wanted: str) -> bool:
 
 
 def _has_field(value: bytes | None, wanted: str, *, is_decoded: bool) -> bool:
-    if value is None or not _OBJECT_OR_LIST.match(value):
+    if value is None or not OBJECT_OR_LIST.match(value):
         return False
     path, equals, text = wanted.partition("=")
     if not _may_have_field(value, path if is_decoded and _moment(text) else wanted):

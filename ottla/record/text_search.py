@@ -17,6 +17,10 @@ from typing import Final
 
 COLOUR_CODE: Final = r"\x1b\[[0-9;]*[A-Za-z]"
 
+OBJECT_OR_LIST: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*[{\[]")
+"""The start of a JSON value, before which .NET may write a byte order mark. No batch starts so."""
+
+_CODE: Final = re.compile(rb"\\\\|(\\u[0-9a-fA-F]{4})")
 _COLOUR_CODES: Final = re.compile(COLOUR_CODE.encode())
 _SHORT_ESCAPES: Final = dict(zip('"/\b\f\n\r\t', '"/bfnrt', strict=True))
 _LATIN_1_LETTERS: Final = range(0xC0, 0x100)
@@ -35,13 +39,24 @@ def finder_of(text: str, *, ignore_case: bool) -> Callable[[bytes], bool]:
 
     def has_text(data: bytes) -> bool:
         spelled = data.lower() if ignore_case else data
-        if (thorough if b"\\u" in data else quick)(spelled):
-            return True
-        if b"\x1b[" not in data:
-            return False
-        return thorough(_COLOUR_CODES.sub(b"", spelled)) is not None
+        has_codes = b"\\u" in data
+        if (thorough if has_codes else quick)(spelled):
+            is_json = has_codes and OBJECT_OR_LIST.match(data)
+            return not is_json or _is_outside_codes(thorough, spelled)
+        return b"\x1b[" in data and thorough(_COLOUR_CODES.sub(b"", spelled)) is not None
 
     return has_text
+
+
+def _is_outside_codes(search: Callable[[bytes, int], re.Match[bytes] | None], data: bytes) -> bool:
+    r"""Return whether a match begins outside the escapes: ``\u2026`` does not contain 2026."""
+    found = search(data, 0)
+    for code in _CODE.finditer(data):
+        if found is None or found.start() <= code.start():
+            break
+        if code[1] and found.start() < code.end():
+            found = search(data, code.end())
+    return found is not None
 
 
 def _pattern(text: str, *, ignore_case: bool, with_codes: bool) -> bytes:

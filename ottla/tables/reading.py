@@ -14,7 +14,7 @@ from typing import Any, Final, Self, TypeAlias, Unpack
 import pyarrow as pa
 
 from ottla.client.settings import BOOTSTRAP_DEFAULT, SchemaOptions, SchemaSettings, read_settings
-from ottla.config.points_in_time import EPOCH, MILLISECOND, in_zone, iso_moment_of, timestamp_of
+from ottla.config.points_in_time import EPOCH, MILLISECOND, in_zone, timestamp_of, typed_moment_of
 from ottla.model.limits import MIB
 from ottla.model.wording import as_size, counted, named
 from ottla.tables.cluster import Cluster
@@ -311,7 +311,7 @@ def _time_ms(name: str, moment: Time | None) -> int | None:
             raise TableError(
                 f"{name} is {moment}, without a time zone; add one, such as datetime.UTC"
             )
-    elif not str(moment).isdigit() and (parsed := iso_moment_of(str(moment))):
+    elif not str(moment).isdigit() and (parsed := typed_moment_of(str(moment))):
         moment = in_zone(parsed, UTC)
     else:
         try:

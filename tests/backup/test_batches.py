@@ -2,7 +2,15 @@
 
 import pytest
 
-from ottla.backup.batches import committed, find_cut, outcomes_of, runs, up_to, without_repeats
+from ottla.backup.batches import (
+    committed,
+    find_cut,
+    has_stranded_records,
+    outcomes_of,
+    runs,
+    up_to,
+    without_repeats,
+)
 from ottla.backup.manifest import PartitionBackup
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
@@ -152,3 +160,18 @@ def test_batch_that_reaches_beyond_its_predecessor_is_not_skipped_as_a_repeat():
     kept = without_repeats([short, short, long])
 
     assert [batch.header.next_offset for batch in kept] == [2, 3]
+
+
+@pytest.mark.parametrize(
+    ("batches", "is_stranded"),
+    [
+        ([data(10, 900_000, 20)], True),
+        ([data(10), data(900_000), data(900_001), data(20)], True),
+        ([data(10, 60, 20, 900_000)], False),
+        ([data(10), data(60), data(900_000, 70)], False),
+    ],
+)
+def test_record_in_time_is_stranded_only_after_a_far_later_one(batches, is_stranded):
+    content = b"".join(each.view for each in placed(batches))
+
+    assert has_stranded_records(content, until_ms=50) == is_stranded

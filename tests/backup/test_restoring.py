@@ -193,6 +193,13 @@ async def test_warnings_of_a_point_in_time_begin_just_beyond_what_a_backup_has()
     assert "in web, records from before" in warnings(cluster, until_ms=40)
 
 
+@in_virtual_time
+async def test_record_from_a_clock_that_is_ahead_warns_within_one_chunk():
+    cluster = await backups_at(with_records(10, 900_000, 20, 900_001), 100)
+
+    assert "in web, records from before" in warnings(cluster, until_ms=50)
+
+
 @pytest.mark.parametrize(
     ("name", "warns"), [("table", True), (CONSUMER_OFFSETS, True), ("log", False)]
 )

@@ -37,6 +37,7 @@ CONDITIONS = {
         's "quoted" &',
         "C:\\new",
         "sku",
+        "26",
         "`y`",
     ],
     "field": ["items.sku", "price=0.50", "items.1.sku=b/2", *(f"items.sku={x}" for x in SKUS)]

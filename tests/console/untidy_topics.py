@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import time
+from itertools import cycle
 from random import Random
 from typing import NamedTuple
 
@@ -80,8 +81,10 @@ class UntidyTopic:
         self._open = Producer(self._address, transactional_id=self.name, compression_type=codec)
         self._open.start()
         with Producer(self._address) as plain:
-            while len(self._values) < count:
-                self._write_some(plain)
+            for outcome in cycle((None, "commit", None, "abort", None)):
+                if len(self._values) >= count:
+                    break
+                self._write_some(plain, outcome)
         if is_compacted:
             self._wait_for_compaction()
         self._open.begin_transaction()
@@ -108,14 +111,14 @@ class UntidyTopic:
         """Return the partition and offset of each record that these parameters select."""
         return sorted((each.partition, each.offset) for each in self.records if _meets(each, asked))
 
-    def _write_some(self, plain):
-        count, kind = self._draw.randint(1, max(2, self._count // 8)), self._draw.random()
-        if kind < 0.6:
+    def _write_some(self, plain, outcome):
+        count = self._draw.randint(1, self._count // 8)
+        if outcome is None:
             self._send(plain, count)
             return
         self._open.begin_transaction()
         self._send(self._open, count)
-        (self._open.commit_transaction if kind < 0.8 else self._open.abort_transaction)()
+        (self._open.commit_transaction if outcome == "commit" else self._open.abort_transaction)()
 
     def _send(self, producer, count, partition=None):
         draw = self._draw

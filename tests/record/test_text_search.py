@@ -66,6 +66,19 @@ def test_other_text_is_not_found(data, text):
     assert not finder_of(text, ignore_case=False)(data)
 
 
+@pytest.mark.parametrize(
+    ("data", "is_found"),
+    [
+        (rb'["wait\u2026"]', False),
+        (rb'["\u2026\u2026 in 2026"]', True),
+        (rb'["C:\\u2026"]', True),
+        (rb"a log line with \u2026", True),
+    ],
+)
+def test_digits_of_an_escape_are_not_text(data, is_found):
+    assert finder_of("2026", ignore_case=True)(data) == is_found
+
+
 @pytest.mark.timeout(10)
 @pytest.mark.parametrize(("data", "text"), [(b"\\", "\\"), (b'\\\\"', '\\"')])
 def test_backslashes_do_not_make_a_search_exponential(data, text):

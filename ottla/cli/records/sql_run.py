@@ -7,14 +7,12 @@ while, and a later restart is an error.
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
-import shutil
 import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -29,12 +27,12 @@ from ottla.cli.client_loop import in_words_of_the_command_line, silence_client_l
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import printable, say, terminal_width
+from ottla.cli.records.output_file import opened
 from ottla.cli.schema_registry import open_registry
 from ottla.cli.status_line import Progress
 from ottla.client.settings import SchemaSettings, read_settings
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
-from ottla.model.store_location import SCHEMES
 from ottla.model.wording import counted
 from ottla.record.tabular import FORMULA_START, PLAIN_NUMBER, text_cell
 from ottla.tables.cluster import Cluster
@@ -80,7 +78,7 @@ def run_sql(
         with ExitStack() as stack:
             previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
             stack.callback(signal.signal, signal.SIGTERM, previous)
-            file = stack.enter_context(_opened(output.path))
+            file = stack.enter_context(opened(output.path))
             showing = stack.enter_context(ExitStack())
             advance = showing.enter_context(Progress("read")).advance
             cluster = stack.enter_context(Cluster(settings))
@@ -107,36 +105,6 @@ def _reworded(message: str) -> str:
     told = r'types=\{"(.*?)": "([\w(),]+)"\}'
     text = re.sub(told, lambda found: f"--type {shlex.quote('='.join(found.groups()))}", text)
     return "\n".join(map(printable, text.split("\n")))
-
-
-@contextmanager
-def _opened(path: Path | None) -> Iterator[BinaryIO]:
-    if path is None:
-        yield sys.stdout.buffer
-        return
-    if str(path).startswith(tuple(f"{scheme}:/" for scheme in SCHEMES)):
-        raise CommandError("--output cannot write to a bucket; specify a file, and upload it")
-    try:
-        if path.exists() and not path.is_file():  # a pipe or a device
-            with path.open("wb") as file:
-                yield file
-            return
-        target = path.resolve()
-        temporary = target.with_name(f".{target.name:.100}.{os.getpid()}.tmp")
-        try:
-            with temporary.open("xb") as file:
-                with suppress(FileNotFoundError):
-                    shutil.copymode(target, temporary)
-                yield file
-                file.flush()
-                os.fsync(file.fileno())
-            temporary.replace(target)
-        finally:
-            temporary.unlink(missing_ok=True)
-    except BrokenPipeError:
-        raise
-    except OSError as error:
-        raise CommandError(f"cannot write {path}: {error.strerror or error}") from error
 
 
 def _write(

@@ -319,7 +319,7 @@ def reassign(
     metavar="TIME",
     callback=time_option,
     help="Delete only records older than this: 7d (that long ago), 2026-01-31T12:00:00Z, or "
-    "milliseconds since 1970.",
+    "milliseconds since 1970. Each partition keeps everything from its first newer record on.",
 )
 @yes_option
 @connection_options
