@@ -17,3 +17,7 @@ class ClusterUnavailableError(ConnectError):
 
 class UnknownConnectorError(ConnectError):
     """The workers have no connector of that name."""
+
+
+class UnaddressableNameError(ConnectError):
+    """The worker's web server rejects a connector's name in a URL, although it lists that name."""

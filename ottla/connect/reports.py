@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from ottla.connect import mirror, postgres, secrets
-from ottla.connect.errors import ConnectError, UnknownConnectorError
+from ottla.connect.errors import ConnectError, UnaddressableNameError, UnknownConnectorError
 from ottla.connect.positions import Commit
 from ottla.connect.snapshots import Snapshot, snapshot_in
 from ottla.connect.table_warnings import warnings_in
@@ -76,14 +76,18 @@ def report(
     client: WorkerClient, status: ConnectorStatus, folder: Path, *, compares_topics: bool = True
 ) -> Report:
     """Return the report of the connector that has this status."""
-    name, config = status.name, client.config(status.name)
+    name = status.name
+    warnings: list[str] = []
+    try:
+        config = client.config(name)
+    except UnaddressableNameError as error:
+        config, warnings = client.listed(name)["info"]["config"], [str(error)]
     declared = client.password_keys(config.get("connector.class", ""))
     known = [*secrets.values_in(config, declared), *secrets.stored_values(folder)]
 
     def redacted(text: str) -> str:
         return secrets.redact(text, known)
 
-    warnings: list[str] = []
     snapshot = slot = None
     commits: list[Commit] = []
     try:

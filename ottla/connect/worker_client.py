@@ -15,6 +15,7 @@ import msgspec
 from ottla.connect.errors import (
     ClusterUnavailableError,
     ConnectError,
+    UnaddressableNameError,
     UnknownConnectorError,
     WorkerUnavailableError,
 )
@@ -79,7 +80,17 @@ class WorkerClient:
 
     def status(self, name: str) -> ConnectorStatus:
         """Return how a connector is."""
-        return read_status(self._ask("GET", f"{_path(name)}/status"))
+        try:
+            return read_status(self._ask("GET", f"{_path(name)}/status"))
+        except UnaddressableNameError:
+            return read_status(self.listed(name)["status"])
+
+    def listed(self, name: str) -> dict[str, Any]:
+        """Return a connector's ``status`` and ``info`` from the list, which works for any name."""
+        found = self._ask("GET", "/connectors?expand=status&expand=info")
+        if name not in found:
+            raise UnknownConnectorError(f"there is no connector {name!r}; check the name")
+        return dict(found[name])
 
     def config(self, name: str) -> dict[str, str]:
         """Return the settings of a connector."""
@@ -238,6 +249,11 @@ class WorkerClient:
                 continue
             if status == http.client.NOT_FOUND and message:
                 raise UnknownConnectorError(f"{message}; 'ottla connect list' names them all")
+            if status == http.client.BAD_REQUEST and message and "url" in answer:  # not Connect's
+                raise UnaddressableNameError(
+                    f"Kafka Connect rejects this connector's name in requests ({message}), so it "
+                    "cannot be checked or changed; use names without '/', '%' and '\\'"
+                )
             raise _failure(status, message)
 
     def _send(self, method: str, path: str, document: object) -> tuple[int, Any]:

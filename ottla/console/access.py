@@ -11,8 +11,10 @@ from starlette.responses import Response
 
 from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.checked_access import add_rule
-from ottla.console.page import Page
+from ottla.client.admin.checked_access import add_rule, check_permission, rule_problems
+from ottla.client.admin.users import plan_removal, remove_user, save_user
+from ottla.console.forms import Question
+from ottla.console.page import Page, sentence_of
 from ottla.model.acls import (
     CLUSTER_NAME,
     EVERY,
@@ -22,11 +24,17 @@ from ottla.model.acls import (
     Operation,
     PatternType,
     Permission,
+    Resource,
     ResourceType,
     word,
 )
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
-from ottla.model.unmatchable import principal_named, question_problem, rule_problem
+from ottla.model.unmatchable import (
+    principal_named,
+    question_problem,
+    unknown_user_note,
+)
+from ottla.model.wording import counted
 
 T = TypeVar("T")
 
@@ -45,32 +53,34 @@ async def access_page(page: Page) -> Response:
     except SecurityDisabledError:
         rules = None
     found = [rule for rule in rules or () if wanted in str(rule).lower()]
+    problems = await rule_problems(admin, found, users)
     if len(found) > ROWS:
-        found.sort(key=lambda rule: not rule_problem(rule, users))
-    asked = {name: page.asked(name) for name in ("user", "operation", "type", "name")}
+        found.sort(key=lambda rule: not problems[rule])
+    asked = {name: page.asked(name) for name in ("user", "operation", "type", "name", "host")}
+    is_tested = asked["user"] and rules is not None
+    verdict, note = await _verdict(admin, asked) if is_tested else (None, None)
     return await page.render(
         "access.html",
         users=users,
         is_enforced=rules is not None,
-        rules=[(rule, _fields(rule), rule_problem(rule, users)) for rule in found[:ROWS]],
+        rules=[(rule, _fields(rule), problems[rule]) for rule in found[:ROWS]],
+        unknown_user_note=unknown_user_note,
         word=word,
         count=len(found),
         find=page.asked("find"),
         types=TYPES,
         operations=WORDS,
         asked=asked,
-        verdict=await _verdict(admin, asked) if asked["user"] and rules is not None else None,
+        verdict=verdict,
+        note=note,
         may_send_password=_is_private(page),
     )
 
 
 async def change_user(page: Page) -> Response:
-    """Add a user, change its password, or remove it."""
+    """Add a user, or change its password."""
     form, admin = await page.form(), await page.admin()
     name = form.get("name", "").strip()
-    if form.get("remove"):
-        await admin.delete_user(name)
-        return page.go_to("access", done=f"{name} can no longer log in.")
     if not _is_private(page):
         quoted = shlex.quote(name or "NAME")
         raise InvalidRequestError(
@@ -78,8 +88,22 @@ async def change_user(page: Page) -> Response:
         )
     if not name or not form.get("password"):
         raise InvalidRequestError("specify a user name and a password")
-    await admin.set_password(name, form["password"])
-    return page.go_to("access", done=f"{name} has a new password.")
+    return page.go_to("access", done=sentence_of(await save_user(admin, name, form["password"])))
+
+
+async def delete_user(page: Page) -> Response:
+    """Show which rules would go with a user, and remove them all."""
+    name, admin = (await page.form()).get("name", ""), await page.admin()
+    plan = await plan_removal(admin, name)
+    says = [
+        f"The user {name} will no longer be able to log in.",
+        *(f"This rule is removed: {rule}." for rule in plan.removed),
+        *(f"This rule is kept, because removing it could allow more: {it}." for it in plan.kept),
+    ]
+    await page.confirm(Question(f"Remove {name}", says, [plan], back="/access", is_dangerous=True))
+    await remove_user(admin, plan)
+    rules = f" and {counted(len(plan.removed), 'rule')}" if plan.removed else ""
+    return page.go_to("access", done=f"Removed the user {name}{rules}.")
 
 
 async def change_rule(page: Page) -> Response:
@@ -94,12 +118,13 @@ async def change_rule(page: Page) -> Response:
     return page.go_to("access", done=f"From now on, {rule}." + (f" Note: {note}." if note else ""))
 
 
-async def _verdict(admin: Admin, asked: Mapping[str, str]) -> AccessVerdict:
-    kind = _chosen(TYPES, asked["type"], "type")
+async def _verdict(admin: Admin, asked: Mapping[str, str]) -> tuple[AccessVerdict, str | None]:
+    kind, host = _chosen(TYPES, asked["type"], "type"), asked["host"] or EVERY
     operation = _chosen(WORDS, asked["operation"], "operation")
-    if problem := question_problem(kind, asked["name"], operation, EVERY):
+    if problem := question_problem(kind, asked["name"], operation, host):
         raise InvalidRequestError(problem)
-    return await admin.test_access(_principal(asked["user"]), operation, kind, asked["name"])
+    resource = Resource(kind, asked["name"])
+    return await check_permission(admin, _principal(asked["user"]), operation, resource, host)
 
 
 def _new_rule(form: Mapping[str, str]) -> Acl:

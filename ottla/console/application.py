@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-import binascii
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
@@ -29,11 +27,10 @@ from ottla.console.clients import (
     DOWNLOAD_BYTES_MAX,
     CannotConnectError,
     Clients,
-    Credentials,
     NotStartedError,
     Reach,
 )
-from ottla.console.cluster_pages import CLUSTER_PAGES, View
+from ottla.console.cluster_pages import CLUSTER_PAGES, View, asking
 from ottla.console.download import download_records
 from ottla.console.forms import UnconfirmedError, fingerprint
 from ottla.console.group_resets import reset_group
@@ -42,6 +39,7 @@ from ottla.console.groups import group_page, groups_page, topic_groups_page
 from ottla.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
 from ottla.console.job_changes import change_jobs, resolve_letters
 from ottla.console.jobs import job_page, jobs_page
+from ottla.console.login import UNAUTHORIZED, log_in, log_out, login_page, user_of
 from ottla.console.overview import overview_page
 from ottla.console.pace import PAUSE_HEADER, page_pause_ms
 from ottla.console.page import Page, address, sentence_of
@@ -51,10 +49,6 @@ from ottla.console.record import ask_to_send_again, record_page, record_value, s
 from ottla.console.records import records_page, send_record
 from ottla.console.schemas import schema_page, subject_page, subjects_page
 from ottla.console.topic_changes import (
-    ask_to_create,
-    ask_to_delete,
-    ask_to_empty,
-    ask_to_enlarge,
     create_topic,
     delete_topic,
     empty_topic,
@@ -62,7 +56,6 @@ from ottla.console.topic_changes import (
 )
 from ottla.console.topics import change_topic, partitions_page, topic_page, topics_page
 from ottla.http.asgi import Application
-from ottla.http.errors import LOGIN
 from ottla.model import wording
 from ottla.model.errors import (
     AuthenticationError,
@@ -86,18 +79,14 @@ Handler = Callable[[Page], Awaitable[Response]]
 
 PAGES: Final[Sequence[View]] = (
     View("/topics", topics_page),
-    View("/topics", create_topic, changes=True),
     View("/topics/{topic}", topic_page),
     View("/topics/{topic}", change_topic, changes=True),
     View("/topics/{topic}/partitions", partitions_page),
     View("/topics/{topic}/groups", topic_groups_page),
-    View("/new-topic", ask_to_create),
-    View("/topics/{topic}/enlarge", ask_to_enlarge),
-    View("/topics/{topic}/enlarge", enlarge_topic, changes=True),
-    View("/topics/{topic}/empty", ask_to_empty),
-    View("/topics/{topic}/empty", empty_topic, changes=True),
-    View("/topics/{topic}/delete", ask_to_delete),
-    View("/topics/{topic}/delete", delete_topic, changes=True),
+    *asking("/new-topic", create_topic),
+    *asking("/topics/{topic}/enlarge", enlarge_topic),
+    *asking("/topics/{topic}/empty", empty_topic),
+    *asking("/topics/{topic}/delete", delete_topic),
     View("/topics/{topic}/records", records_page),
     View("/topics/{topic}/records", send_record, changes=True),
     View("/topics/{topic}/records.{suffix}", download_records),
@@ -121,11 +110,16 @@ PAGES: Final[Sequence[View]] = (
     *CLUSTER_PAGES,
 )
 
-_UNAUTHORIZED: Final = 401
+
+class NoPageError(OttlaError):
+    """No route has this path and method."""
+
+
 _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
-    (AccessDeniedError, _UNAUTHORIZED),
-    (AuthenticationError, _UNAUTHORIZED),
+    (AccessDeniedError, UNAUTHORIZED),
+    (AuthenticationError, UNAUTHORIZED),
     (UnknownTopicOrPartitionError, 404),
+    (NoPageError, 404),
     (GroupIdNotFoundError, 404),
     (OffsetOutOfRangeError, 404),
     (SchemaNotFoundError, 404),
@@ -138,7 +132,6 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
 )
 """All other errors are 400."""
 
-_LOGIN: Final = dict([LOGIN])
 _NO_FORM: Final = f"The body is not a form; send its fields as {FORM_TYPE}.\n"
 
 
@@ -186,10 +179,10 @@ def console(
             if changes and not is_form(request.headers, await request.body()):
                 return PlainTextResponse(_NO_FORM, 415, headers=dict(HEADERS))
             began_s = time.process_time()
-            user = _user_of(request.headers.get("authorization", ""))
+            user = user_of(request)
             page = Page(request, clients=clients, user=user, templates=templates)
-            needs_login = needs_user and not user.username
-            respond = partial(_answered, page, login_page if needs_login else handler)
+            needs_login = needs_user and not user.username and handler is not log_out
+            respond = partial(_answered, page, log_in if needs_login else handler)
             key = await page.form_key() if changes else None
             response = await (clients.forms.once(key, respond) if key else respond())
             response.headers.update(HEADERS)
@@ -198,10 +191,16 @@ def console(
 
         return Route(path, answer, methods=["POST"] if changes else ["GET"])
 
+    async def no_page(request: Request, _error: Exception) -> Response:
+        response: Response = await route("/", _no_page).endpoint(request)
+        return response
+
     return Starlette(
+        exception_handlers=dict.fromkeys((404, 405), no_page),
         routes=[
             route("/", overview_page),
-            route("/login", login_page),
+            route("/login", log_in),
+            route("/logout", log_out, changes=True),
             *(route(each.path, each.handler, changes=each.changes) for each in PAGES),
             Route("/static/{name}", partial(_static, files)),
         ],
@@ -258,37 +257,21 @@ async def _answered(page: Page, handler: Handler) -> Response:
         return await page.show(unconfirmed.question)
     except OttlaError as error:
         status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 400)
-        if await page.needs_registry_login(error):
-            status = _UNAUTHORIZED
+        if status == UNAUTHORIZED or await page.needs_registry_login(error):
+            return await login_page(page, error)
         # A user who may not read a topic's records may still use its other tabs.
-        is_denied = isinstance(error, TopicAuthorizationError)
-        topic = page.request.path_params.get("topic") if is_denied else None
-        response = await page.render(
-            "error.html", status=status, sentence=sentence_of(error), topic=topic
+        is_topic = isinstance(error, TopicAuthorizationError)
+        return await page.render(
+            "error.html",
+            status=status,
+            sentence=sentence_of(error),
+            topic=page.request.path_params.get("topic") if is_topic else None,
+            is_denied=error.status == "PERMISSION_DENIED",
         )
-        if status == _UNAUTHORIZED:
-            response.headers.update(_LOGIN)
-        return response
 
 
-async def login_page(page: Page) -> Response:
-    """Make the browser ask for a user name and password, and verify them."""
-    if not page.user.username:
-        raise AuthenticationError("log in with a user of the cluster")
-    await page.admin()
-    return page.go_to()
-
-
-def _user_of(authorization: str) -> Credentials:
-    """Parse the credentials that a browser sent; empty if they are malformed."""
-    scheme, _, encoded = authorization.partition(" ")
-    if scheme.lower() != "basic":
-        return Credentials()
-    try:
-        name, _, password = base64.b64decode(encoded, validate=True).decode().partition(":")
-    except (binascii.Error, UnicodeDecodeError):
-        return Credentials()
-    return Credentials(name, password)
+async def _no_page(_page: Page) -> Response:
+    raise NoPageError("there is no page at this address; choose one from the menu")
 
 
 async def _static(files: Mapping[str, bytes], request: Request) -> Response:

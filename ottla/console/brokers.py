@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from starlette.responses import Response
 
 from ottla.client.admin import consequences
-from ottla.client.admin.admin import Admin
 from ottla.config.quantities import setting_text_of
 from ottla.console.cluster_view import brokers_of, by_server
 from ottla.console.page import Page, number_in, typed_by_user
@@ -23,8 +22,10 @@ from ottla.model.administration import (
     ConfigSource,
     own_source,
 )
+from ottla.model.errors import OttlaError
 from ottla.model.load import BrokerLoad, ClientCost, applications_of
 from ottla.model.replacing import replace
+from ottla.model.wording import named, plural
 
 CLIENTS_SHOWN: Final = 15
 
@@ -81,8 +82,9 @@ async def broker_page(page: Page) -> Response:
     """Show the settings of a broker, or those of all."""
     admin, resource, wanted = await page.admin(), _resource(page), page.asked("find").lower()
     found = (await admin.describe_configs([resource]))[resource]
+    exceptions: Mapping[str, str] = {}
     if not resource.name:
-        found = [*found, *await _not_set(admin, {entry.key for entry in found})]
+        found, exceptions = _in_force(found, await _settings_by_broker(page))
     entries = sorted(
         (
             entry
@@ -96,6 +98,7 @@ async def broker_page(page: Page) -> Response:
         broker=page.path("broker"),
         is_all=not resource.name,
         entries=entries,
+        exceptions=exceptions,
         sources=SOURCES,
         own=own_source(resource),
         find=page.asked("find"),
@@ -126,17 +129,48 @@ async def change_broker(page: Page) -> Response:
     return page.go_to("brokers", page.path("broker"), done=done)
 
 
-async def _not_set(admin: Admin, keys: Collection[str]) -> Sequence[ConfigEntry]:
-    """Return what could be set for all brokers besides ``keys``, as a broker describes it."""
-    serving = [each for each in (await admin.describe_cluster()).brokers if not each.is_fenced]
-    if not serving:
-        return ()
-    resource = ConfigResource.broker(serving[0].broker_id)
-    return [
-        replace(entry, value="", source=ConfigSource.DEFAULT_CONFIG)
-        for entry in (await admin.describe_configs([resource]))[resource]
-        if not entry.is_read_only and entry.key not in keys
-    ]
+async def _settings_by_broker(page: Page) -> dict[int, Sequence[ConfigEntry]]:
+    """Return the settings of the brokers that respond; the page names the others."""
+    admin = await page.admin()
+
+    async def settings_of(broker_id: int) -> Sequence[ConfigEntry]:
+        resource = ConfigResource.broker(broker_id)
+        try:
+            return (await admin.describe_configs([resource]))[resource]
+        except OttlaError as error:
+            page.gaps.append(OttlaError(f"the values of broker {broker_id} are unknown: {error}"))
+            return ()
+
+    ids = [each.broker_id for each in (await admin.describe_cluster()).brokers]
+    return dict(zip(ids, await asyncio.gather(*map(settings_of, ids)), strict=True))
+
+
+def _in_force(
+    shared: Sequence[ConfigEntry], by_broker: Mapping[int, Sequence[ConfigEntry]]
+) -> tuple[list[ConfigEntry], dict[str, str]]:
+    """Return what can be set for all brokers, and by key, the brokers that have other values.
+
+    A setting that is not set for all has the value of most brokers.
+    """
+    entries = {entry.key: entry for entry in shared}
+    values: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
+    described: dict[str, ConfigEntry] = {}
+    for broker_id, settings in by_broker.items():
+        for entry in settings:
+            if not entry.is_read_only:
+                values[entry.key][entry.value].append(broker_id)
+                described[entry.key] = entry
+    exceptions = {}
+    for key, brokers in values.items():
+        usual, _ = max(brokers.items(), key=lambda each: len(each[1]))
+        unset = replace(described[key], value=usual, source=ConfigSource.DEFAULT_CONFIG)
+        shown = entries.setdefault(key, unset).value
+        exceptions[key] = "; ".join(
+            f"{value or 'empty'} on {plural(len(ids), 'broker')} {named(ids)}"
+            for value, ids in brokers.items()
+            if value != shown
+        )
+    return list(entries.values()), exceptions
 
 
 def without_links(documentation: str) -> str:

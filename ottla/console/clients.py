@@ -141,8 +141,13 @@ class Clients:
         return "" if found is None else found.admin.cluster_id
 
     def producer(self, user: Credentials) -> Producer:
-        """Return an unstarted producer that accepts any record that a topic can hold."""
-        return Producer(self._bootstrap(), buffer_memory=REQUEST_BYTES_MAX, **self._options(user))
+        """Return an unstarted producer that accepts any record, and creates no topic."""
+        return Producer(
+            self._bootstrap(),
+            buffer_memory=REQUEST_BYTES_MAX,
+            allow_auto_create_topics=False,
+            **self._options(user),
+        )
 
     def keys(self, user: Credentials, topic: str) -> Keys:
         """Return an unstarted client of a topic's key index."""

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
-from ottla.console.access import access_page, change_rule, change_user
+from ottla.console.access import access_page, change_rule, change_user, delete_user
 from ottla.console.brokers import broker_page, brokers_page, change_broker
 from ottla.console.connectors import change_connector, connector_page, connectors_page
 from ottla.console.page import Page
@@ -24,14 +24,20 @@ class View(NamedTuple):
     """It accepts only a POST with a form."""
 
 
+def asking(path: str, handler: Callable[[Page], Awaitable[Response]]) -> Sequence[View]:
+    """Return the routes of a change that begins with ``page.confirm``: question and answer."""
+    return View(path, handler), View(path, handler, changes=True)
+
+
 CLUSTER_PAGES: Final[Sequence[View]] = (
     View("/transactions", transactions_page),
     View("/transactions", abort_transaction, changes=True),
     View("/connectors", connectors_page),
-    View("/connectors/{connector}", connector_page),
-    View("/connectors/{connector}", change_connector, changes=True),
+    View("/connectors", change_connector, changes=True),
+    View("/connectors/{connector:path}", connector_page),
     View("/access", access_page),
     View("/access/users", change_user, changes=True),
+    *asking("/access/remove-user", delete_user),
     View("/access/rules", change_rule, changes=True),
     View("/quotas", quotas_page),
     View("/quotas", change_quota, changes=True),

@@ -27,6 +27,11 @@ from ottla.model.replica_health import is_under_replicated
 
 HOUR_MS: Final = 3_600_000
 
+NO_CONTROLLER: Final = (
+    "there is no controller, so the states of brokers and partitions may be outdated; start the "
+    "stopped brokers"
+)
+
 
 class TopicRow(NamedTuple):
     """A topic in a list."""
@@ -35,8 +40,9 @@ class TopicRow(NamedTuple):
     is_internal: bool
     partitions: int
     replicas: int
-    amount: Amount
-    offsets: int
+    amount: Amount | None
+    """``None``: a leader is unavailable, or the user may not describe it."""
+    offsets: int | None
     """From the start to the end of its logs."""
     records: Count | None
     """``None``: not counted, or a partition is unavailable."""
@@ -48,6 +54,8 @@ class TopicRow(NamedTuple):
     """``None``: it has no size limit."""
     copy: CopyHealth | None = None
     """``None``: it is not a mirror's copy."""
+    is_outdated: bool = False
+    """There is no controller, so the leaders and replicas may have stopped since."""
 
 
 class BrokerRow(NamedTuple):
@@ -120,18 +128,20 @@ def by_server(rows: Sequence[BrokerRow]) -> list[ServerRows]:
 
 
 def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
-    """Summarize a topic. Partitions without a leader add nothing to its size."""
+    """Summarize a topic."""
     parts = topic.partitions
+    is_sized = all(part.high_watermark >= 0 and part.size_bytes >= 0 for part in parts)
+    amount = Amount(
+        sum(part.high_watermark for part in parts), sum(part.size_bytes for part in parts)
+    )
+    offsets = sum(max(0, part.high_watermark - max(0, part.log_start_offset)) for part in parts)
     return TopicRow(
         name=topic.name,
         is_internal=topic.is_internal,
         partitions=len(parts),
         replicas=max((len(part.replicas) for part in parts), default=0),
-        amount=Amount(
-            sum(max(0, part.high_watermark) for part in parts),
-            sum(max(0, part.size_bytes) for part in parts),
-        ),
-        offsets=sum(max(0, part.high_watermark - max(0, part.log_start_offset)) for part in parts),
+        amount=amount if is_sized else None,
+        offsets=offsets if is_sized else None,
         records=records,
         offline=sum(part.leader == NO_BROKER for part in parts),
         under_replicated=sum(map(is_under_replicated, parts)),
@@ -145,6 +155,17 @@ def topic_row(topic: TopicDescription, records: Count | None) -> TopicRow:
 async def topics_of(admin: Admin, *, include_internal: bool) -> list[TopicDescription]:
     """Return all topics with their sizes."""
     return await with_sizes(admin, await admin.describe_topics(include_internal=include_internal))
+
+
+async def has_controller(admin: Admin) -> bool:
+    """Return whether there is a controller, so that the states of brokers and replicas are current.
+
+    The quorum reports a loss first, but not every user may describe it.
+    """
+    try:
+        return (await admin.describe_quorum()).leader_id != NO_BROKER
+    except RefusedError:
+        return (await admin.describe_cluster()).has_controller
 
 
 async def brokers_of(admin: Admin, cluster: ClusterDescription) -> list[BrokerRow]:

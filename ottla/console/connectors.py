@@ -20,7 +20,8 @@ from ottla.connect.problems import all_warnings
 from ottla.connect.reports import all_reports, report
 from ottla.connect.secrets import redact, secrets_directory
 from ottla.connect.worker_client import WorkerClient
-from ottla.console.page import Page
+from ottla.console.forms import Question
+from ottla.console.page import Page, address
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
 
 T = TypeVar("T")
@@ -42,7 +43,9 @@ class NoWorkerError(InvalidRequestError):
 
 
 async def connectors_page(page: Page) -> Response:
-    """List connectors."""
+    """List connectors, or show the one that the address names."""
+    if name := page.request.query_params.get("name"):  # a name that a path cannot hold
+        return await _connector_page(page, name)
     await (await page.admin()).describe_quorum()  # needs the same right
     try:
         reports = await _asked(
@@ -60,7 +63,10 @@ async def connectors_page(page: Page) -> Response:
 
 async def connector_page(page: Page) -> Response:
     """Show a connector with its tasks and settings, without secrets."""
-    name = page.path("connector")
+    return await _connector_page(page, page.path("connector"))
+
+
+async def _connector_page(page: Page, name: str) -> Response:
     await (await page.admin()).describe_quorum()
     folder = secrets_directory(os.environ)
     found = await _asked(page, lambda worker: report(worker, worker.status(name), folder))
@@ -76,17 +82,16 @@ async def connector_page(page: Page) -> Response:
 
 async def change_connector(page: Page) -> Response:
     """Pause, resume or restart a connector."""
-    name, action = page.path("connector"), (await page.form()).get("action", "")
+    form = await page.form()
+    name, action = form.get("name", ""), form.get("action", "")
     if action not in ACTIONS:
         raise InvalidRequestError(f"action is {action!r}; use one of {', '.join(ACTIONS)}")
     await _check_may_alter(await page.admin())
     act, done = ACTIONS[action]
-
-    def change(worker: WorkerClient) -> None:
-        worker.status(name)  # Kafka Connect takes any name
-        act(worker, name)
-
-    await _asked(page, change)
+    state = (await _asked(page, lambda worker: worker.status(name))).connector.state
+    says, back = [f"The connector {name} is {state.lower()}."], address("connectors", name)
+    await page.confirm(Question(f"{action.capitalize()} {name}", says, [name, state], back))
+    await _asked(page, lambda worker: act(worker, name))
     return page.go_to("connectors", name, done=f"The connector {name} {done}.")
 
 

@@ -12,11 +12,19 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.history import traffic_history
 from ottla.client.admin.servers import servers_of
 from ottla.console.charts import Series, chart, rates
-from ottla.console.cluster_view import BrokerRow, brokers_of, by_server
+from ottla.console.cluster_view import (
+    NO_CONTROLLER,
+    BrokerRow,
+    brokers_of,
+    by_server,
+    has_controller,
+)
 from ottla.console.happenings import Happening, happenings
 from ottla.console.page import Page, now_ms
 from ottla.health.finding import Severity
 from ottla.model.errors import OttlaError
+from ottla.model.ids import NO_BROKER
+from ottla.model.replacing import replace
 from ottla.model.wording import as_size
 
 HAPPENINGS_SHOWN: Final = 8
@@ -28,6 +36,9 @@ async def overview_page(page: Page) -> Response:
     viewer = await page.viewer()
     admin = viewer.admin
     cluster = await admin.describe_cluster()
+    if not await has_controller(admin):
+        cluster = replace(cluster, controller_id=NO_BROKER)
+        page.gaps.append(OttlaError(NO_CONTROLLER))
     brokers = await brokers_of(admin, cluster)
     state = (
         cluster.controller_id,
@@ -52,7 +63,8 @@ async def overview_page(page: Page) -> Response:
         traffic={name: series[-1][1] if series else None for name, series in traffic.items()},
         traffic_chart=chart(traffic, lambda value: f"{as_size(value).replace('.0 ', ' ')}/s"),
         busiest=viewer.rates.highest(BUSIEST_SHOWN),
-        happenings=changes[:HAPPENINGS_SHOWN],
+        happenings=changes and changes[:HAPPENINGS_SHOWN],
+        is_hidden=any(row.is_hidden for row in brokers),
     )
     viewer.topics.keep_current(admin)
     return response
@@ -76,11 +88,11 @@ async def _traffic(admin: Admin, brokers: Sequence[BrokerRow]) -> Mapping[str, S
     }
 
 
-async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happening]:
-    """Ask the broker that has been running longest."""
-    serving = [row for row in brokers if row.state != "not serving"]
+async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happening] | None:
+    """Ask the broker that has been running longest; ``None`` if it does not respond."""
+    serving = [row for row in brokers if row.state not in {"not serving", "no response"}]
     if not serving:
-        return []
+        return None
     oldest = min(
         serving,
         key=lambda row: now_ms() if row.description is None else row.description.started_at_ms,
@@ -88,5 +100,5 @@ async def _happenings(admin: Admin, brokers: Sequence[BrokerRow]) -> list[Happen
     try:
         changes = await admin.list_recent_changes(oldest.address.broker_id)
     except OttlaError:  # it has just stopped
-        return []
+        return None
     return happenings(changes, servers_of(row.address for row in brokers))

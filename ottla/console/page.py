@@ -12,6 +12,7 @@ from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
+from ottla.client.admin.values import TopicDescription
 from ottla.client.schemas.errors import SchemaRegistryAccessError
 from ottla.config.points_in_time import timestamp_of
 from ottla.config.quantities import whole_number_of
@@ -31,6 +32,7 @@ from ottla.console.pace import REFRESH_HEADER, Pacer
 from ottla.console.prefix import with_prefix
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import replaced_topic_error
 
 DIGITS_MAX: Final = 18
 
@@ -125,6 +127,14 @@ class Page:
         html = with_tokens("".join(await Pacer().collect(pieces)))
         return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
 
+    async def shown_topic(self) -> TopicDescription:
+        """Return the topic in the path; raises if the form's ``topic_id`` is of an earlier one."""
+        name = self.path("topic")
+        (topic,) = await (await self.admin()).describe_topics([name])
+        if (await self.form()).get("topic_id", topic.topic_id.hex) != topic.topic_id.hex:
+            raise replaced_topic_error(name)
+        return topic
+
     async def confirm(self, question: Question) -> None:
         """Raise :exc:`UnconfirmedError` unless the user has confirmed the question's facts."""
         form = await self.form()
@@ -210,6 +220,14 @@ class Page:
             query["done"] = self.clients.forms.keep(self.user.username, Message(done, link))
         return RedirectResponse(address(*parts, **query), status_code=303)
 
+    def go_to_produced(self, topic: str, partition: int, offset: int) -> Response:
+        """Redirect to a topic's records, with a link to the one that was just produced."""
+        return self.go_to(
+            *("topics", topic, "records"),
+            done=f"Produced to {topic}, partition {partition}, offset {offset}.",
+            link=address("topics", topic, "records", str(partition), str(offset)),
+        )
+
 
 @contextmanager
 def typed_by_user() -> Iterator[None]:
@@ -253,7 +271,11 @@ def places_text(places: Mapping[int, int]) -> str:
 
 def address(*parts: str, **query: object) -> str:
     """Return the address of a page; parts and values may be any text."""
-    if parts[1:] and parts[0] in ("groups", "queues", "subjects") and not _fits_path(parts[1]):
+    if (
+        parts[1:]
+        and parts[0] in ("groups", "queues", "subjects", "connectors")
+        and not _fits_path(parts[1])
+    ):
         parts, query = parts[:1], {"name": parts[1], **query}
     path = "/" + "/".join(quote(part, safe="") for part in parts)
     asked = "&".join(

@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.checked_access import known_users, remove_quotas, set_quotas
 from ottla.config.quantities import quota_of
+from ottla.console.forms import CONFIRMED, Question, fingerprint
 from ottla.console.page import Page, typed_by_user
 from ottla.model import quotas
 from ottla.model.errors import InvalidRequestError
@@ -52,7 +53,9 @@ async def quotas_page(page: Page) -> Response:
     found = await admin.list_quotas()
     users = await known_users(admin) or ()
     rows = [
-        QuotaRow(whose(entity), key, value, _fields(entity, key), quota_problem(entity, users))
+        QuotaRow(
+            whose(entity), key, value, _fields(entity, key, value), quota_problem(entity, users)
+        )
         for entity, values in found.items()
         for key, value in values.items()
     ]
@@ -67,17 +70,27 @@ async def quotas_page(page: Page) -> Response:
 async def change_quota(page: Page) -> Response:
     """Set or remove a quota."""
     form, admin = await page.form(), await page.admin()
-    key, note = form.get("key", ""), None
+    key = form.get("key", "")
     if form.get("remove"):
-        entity = _entity(form)
-        await remove_quotas(admin, entity, [key])
-    else:
-        entity = _entity({name: text.strip() for name, text in form.items()})
-        with typed_by_user():
-            value = quota_of(key, form.get("value", ""))
-        note = await set_quotas(admin, entity, {key: value})
-    done = f"{whose(entity)}: {key} was changed." + (f" Note: {note}." if note else "")
+        return await _remove_quota(page, _entity(form), key)
+    entity = _entity({name: text.strip() for name, text in form.items()})
+    with typed_by_user():
+        value = quota_of(key, form.get("value", ""))
+    note = await set_quotas(admin, entity, {key: value})
+    done = f"{key} of {whose(entity)} is now {value:,.15g}." + (f" Note: {note}." if note else "")
     return page.go_to("quotas", done=done)
+
+
+async def _remove_quota(page: Page, entity: QuotaEntity, key: str) -> Response:
+    admin, quota = await page.admin(), f"{key} of {whose(entity)}"
+    if (value := (await admin.list_quotas()).get(entity, {}).get(key)) is not None:
+        says = [f"{quota} is {value:,.15g}. The default applies instead, if there is one."]
+        await page.confirm(
+            Question("Remove the quota", says, [entity, key, value], "/quotas", is_dangerous=True)
+        )
+    if not await remove_quotas(admin, entity, [key]):
+        raise InvalidRequestError(f"there is no quota {quota}; it may have been removed already")
+    return page.go_to("quotas", done=f"Removed the quota {quota}.")
 
 
 def _entity(form: Mapping[str, str]) -> QuotaEntity:
@@ -98,6 +111,6 @@ def whose(entity: QuotaEntity) -> str:
     )
 
 
-def _fields(entity: QuotaEntity, key: str) -> dict[str, str]:
+def _fields(entity: QuotaEntity, key: str, value: float) -> dict[str, str]:
     names = {kind: name or EVERY for kind, name in entity._asdict().items() if name is not None}
-    return {**names, "key": key, "remove": "1"}
+    return {**names, "key": key, "remove": "1", CONFIRMED: fingerprint(entity, key, value)}

@@ -100,10 +100,11 @@ async def record_value(page: Page) -> Response:
 
 async def ask_to_send_again(page: Page) -> Response:
     """Preview a copy of the record or, with ``tombstone``, the deletion of its key."""
-    row = await _record(page)
+    topic_id, row = (await page.shown_topic()).topic_id.hex, await _record(page)
     target = page.asked("to") or page.path("topic")
     return await page.render(
         "send_again.html",
+        topic_id=topic_id,
         topic=page.path("topic"),
         row=row,
         record=row.record,
@@ -116,6 +117,7 @@ async def ask_to_send_again(page: Page) -> Response:
 
 async def send_again(page: Page) -> Response:
     """Produce a copy of the record or, with ``tombstone``, a tombstone for its key."""
+    await page.shown_topic()
     row, form = await _record(page), await page.form()
     target, is_tombstone = form.get("to", ""), bool(form.get("tombstone"))
     if is_tombstone and row.record.key is None:
@@ -129,7 +131,7 @@ async def send_again(page: Page) -> Response:
             headers=() if is_tombstone else row.record.headers,
             partition=partition,
         )
-    return page.go_to("topics", target, "records", sent=f"{written.partition}:{written.offset}")
+    return page.go_to_produced(target, written.partition, written.offset)
 
 
 async def _is_compacted(page: Page) -> bool:

@@ -54,6 +54,7 @@ async def records_page(page: Page) -> Response:
     return await page.render(
         "records.html",
         topic=topic,
+        topic_id=selection.topic.topic_id.hex,
         summary=await summary_of(page, selection.topic),
         count=len(selection.topic.partitions),
         rows=rows,
@@ -77,7 +78,6 @@ async def records_page(page: Page) -> Response:
         gap=_link(selection, after=page.asked("after"), at=search.at, searched=0),
         command=command,
         export=export,
-        sent=page.asked("sent"),
     )
 
 
@@ -124,7 +124,7 @@ def matches_in(page: Page) -> Matches:
 
 async def send_record(page: Page) -> Response:
     """Produce a record."""
-    form, topic = await page.form(), page.path("topic")
+    form, topic = await page.form(), (await page.shown_topic()).name
     value = None if form.get("deletes") else form.get("value", "").replace("\r\n", "\n").encode()
     key = form["key"].encode() if form.get("key") else None
     headers = _headers(form.get("headers", ""))
@@ -136,7 +136,7 @@ async def send_record(page: Page) -> Response:
         written = await producer.send_and_wait(
             topic, value, key=key, headers=headers, partition=partition
         )
-    return page.go_to("topics", topic, "records", sent=f"{written.partition}:{written.offset}")
+    return page.go_to_produced(topic, written.partition, written.offset)
 
 
 def _headers(text: str) -> list[tuple[str, bytes]]:

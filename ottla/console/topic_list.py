@@ -78,5 +78,5 @@ class TopicList:
             self._due_s = time.monotonic() + topics_pause_ms(cost_s) / 1000
             self._kept = None if is_short else rows
             self.read_at_ms = time.time_ns() // 1_000_000
-            self._rates.add(self.read_at_ms, {row.name: row.amount for row in rows})
+            self._rates.add(self.read_at_ms, {row.name: row.amount for row in rows if row.amount})
         return rows

@@ -14,11 +14,11 @@ from ottla.client.admin.consequences import POLICY
 from ottla.client.admin.copies import MirrorState, copy_health
 from ottla.client.admin.emptying import allows_emptying
 from ottla.client.admin.listed_configs import configs_of_existing
-from ottla.client.admin.logs import Logs, records_of_topics
+from ottla.client.admin.logs import Logs, records_of_topics, total_of
 from ottla.client.admin.sizes import uploads_behind, with_sizes
 from ottla.client.admin.values import PartitionDescription, TopicDescription
 from ottla.config.protection import is_protected
-from ottla.console.cluster_view import TopicRow, topic_row
+from ottla.console.cluster_view import NO_CONTROLLER, TopicRow, has_controller, topic_row
 from ottla.console.page import Page, address
 from ottla.console.rates import Amount
 from ottla.model.administration import (
@@ -28,7 +28,7 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
-from ottla.model.errors import TopicAuthorizationError
+from ottla.model.errors import OttlaError, TopicAuthorizationError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import as_size, duration, named, plural
@@ -60,9 +60,9 @@ COLUMNS: Final[Mapping[str, Callable[[Listed], Any]]] = {
     "partitions": lambda each: each.topic.partitions,
     "replicas": lambda each: each.topic.replicas,
     "records": lambda each: (
-        each.topic.records.records if each.topic.records else each.topic.offsets
+        each.topic.records.records if each.topic.records else each.topic.offsets or 0
     ),
-    "size": lambda each: each.topic.amount.bytes,
+    "size": lambda each: (each.topic.amount or NOTHING).bytes,
     "rate": lambda each: (each.rate or NOTHING).records,
     "bytes": lambda each: (each.rate or NOTHING).bytes,
     "trouble": lambda each: (
@@ -97,7 +97,11 @@ async def topics_page(page: Page) -> Response:
         reverse=asked["sort"].startswith("-"),
     )
     skip = page.asked_number("skip", 0, most=len(found))
-    rows = [Listed(row, rates.of(row.name)) for row in found[skip : skip + ROWS]]
+    is_outdated = await _lacks_controller(page)
+    rows = [
+        Listed(row._replace(is_outdated=is_outdated), rates.of(row.name))
+        for row in found[skip : skip + ROWS]
+    ]
     return await page.render(
         "topics.html",
         rows=rows,
@@ -111,6 +115,14 @@ async def topics_page(page: Page) -> Response:
         sort=asked["sort"] or "name",
         sorted_by=lambda key: address("topics", **{**asked, "sort": key}),
     )
+
+
+async def _lacks_controller(page: Page) -> bool:
+    """Return whether leaders and replicas may be outdated, and if so, put that on the page."""
+    if await has_controller(await page.admin()):
+        return False
+    page.gaps.append(OttlaError(NO_CONTROLLER))
+    return True
 
 
 async def _settings(
@@ -148,7 +160,7 @@ async def summary_of(page: Page, topic: TopicDescription) -> TopicRow | None:
     (sized,), counts = await asyncio.gather(
         with_sizes(admin, [topic]), records_of_topics(admin, [topic])
     )
-    return topic_row(sized, counts[topic.name])
+    return topic_row(sized, counts[topic.name])._replace(is_outdated=await _lacks_controller(page))
 
 
 async def topic_page(page: Page) -> Response:
@@ -165,6 +177,7 @@ async def topic_page(page: Page) -> Response:
         "topic.html",
         topic=name,
         summary=await summary_of(page, topic),
+        topic_id=topic.topic_id.hex,
         partitions=len(topic.partitions),
         is_protected=is_protected({each.key: each.value for each in entries}),
         can_empty=allows_emptying(next((e.value for e in entries if e.key == POLICY), "")),
@@ -184,16 +197,20 @@ async def partitions_page(page: Page) -> Response:
     (topic,) = await with_sizes(admin, topics)
     least = next((int(each.value) for each in configs.get(ConfigResource.topic(name), ())), 1)
     rows = [(each, *status_of(each, least)) for each in topic.partitions]
+    is_outdated = await _lacks_controller(page)
     if len(rows) > PARTITIONS_SHOWN:
         rows = sorted(rows, key=lambda row: row[1] == "ok")[:PARTITIONS_SHOWN]
     logs = Logs(admin, [topic])
     bounds = await logs.bounds(TopicPartition(name, each.partition) for each, *_ in rows)
+    counts = await logs.count(bounds)
+    is_counted = len(counts) == len(topic.partitions)
+    summary = topic_row(topic, total_of(counts.values()) if is_counted else None)
     return await page.render(
         "topic_partitions.html",
         topic=name,
-        summary=await summary_of(page, topic),
+        summary=summary._replace(is_outdated=is_outdated),
         rows=rows,
-        counts={each.partition: count for each, count in (await logs.count(bounds)).items()},
+        counts={each.partition: count for each, count in counts.items()},
         count=len(topic.partitions),
         uploads_behind=uploads_behind(topic),
     )
@@ -243,6 +260,7 @@ def _background_status(partition: PartitionDescription) -> tuple[str, str, str]:
 async def change_topic(page: Page) -> Response:
     """Change a setting, or reset it to its default."""
     form, name, admin = await page.form(), page.path("topic"), await page.admin()
+    await page.shown_topic()
     key = form.get("key", "")
     operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
     change = ConfigChange(key, form.get("value", ""), operation)

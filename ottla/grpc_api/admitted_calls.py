@@ -24,6 +24,7 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.errors import Context, abort
 from ottla.grpc_common.streams import next_request
 from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.load import NOT_LOGGED_IN
 from ottla.runtime.futures import drop_tracebacks
 from ottla.runtime.scheduler import Work, scheduled, work_for
 from ottla.security.identity import ANONYMOUS
@@ -123,7 +124,8 @@ class AdmittedCalls(ServerInterceptor):
 
         async def admitted(requests: object, context: Context) -> object:
             client_id = client_id_in(dict(context.invocation_metadata() or ()))
-            work_for(ANONYMOUS, client_id, host_of(context.peer()))  # until it has logged in
+            principal = ANONYMOUS if self._calls.callers is None else NOT_LOGGED_IN
+            work_for(principal, client_id, host_of(context.peer()))
             reception = self._admission.reception(brings_records=brings_records)
             try:
                 try:

@@ -16,6 +16,7 @@ from ottla.cluster.api.services import (
 from ottla.grpc_api import convert
 from ottla.grpc_api.admitted_calls import AdmittedContext
 from ottla.grpc_api.calls import Call, Calls
+from ottla.grpc_api.expected_topics import check_topic_ids
 from ottla.grpc_api.fetch_stream import serve_fetch_stream, size_of
 from ottla.grpc_api.produce_stream import ProduceStream, begin_produce
 from ottla.grpc_api.slow_readers import start_sending
@@ -152,6 +153,7 @@ class LogServicer(log_pb2_grpc.LogServicer):
         self, request: log_pb2.DeleteRecordsRequest, context: Context
     ) -> log_pb2.DeleteRecordsResponse:
         async with self._calls.call("DeleteRecords", context):
+            check_topic_ids(self._services.cluster.image, request.topic_ids)
             results = await self._services.offsets.delete_records(
                 [
                     (

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from ottla.cluster.api.services import Services, TopicDescription
 from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.expected_topics import topic_id_in
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.administration import ArchiveStatus, SizeLimitStatus
@@ -96,7 +97,10 @@ class TopicsServicer(topics_pb2_grpc.TopicsServicer):
         self, request: topics_pb2.DeleteTopicsRequest, context: Context
     ) -> topics_pb2.DeleteTopicsResponse:
         async with self._calls.call("DeleteTopics", context):
-            results = await self._topics.delete_topics(list(request.names))
+            ids = request.topic_ids
+            results = await self._topics.delete_topics(
+                [topic_id_in(name, ids[name]) if name in ids else name for name in request.names]
+            )
             response = topics_pb2.DeleteTopicsResponse()
             for name, result in zip(request.names, results, strict=True):
                 answer = response.topics.add(name=name)

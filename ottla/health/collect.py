@@ -16,7 +16,7 @@ from typing import Final, Literal, TypeVar
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import REPORTS_TOPIC, BackupReport, last_report
-from ottla.client.admin.checked_access import known_users
+from ottla.client.admin.checked_access import known_users, rule_problems
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
 from ottla.client.admin.listed_configs import configs_or_errors
 from ottla.client.admin.pages import in_pages
@@ -52,7 +52,7 @@ from ottla.model.errors import (
 )
 from ottla.model.load import BrokerLoad
 from ottla.model.replacing import replace
-from ottla.model.unmatchable import quota_problem, rule_problem
+from ottla.model.unmatchable import quota_problem
 from ottla.runtime.bounded_map import for_each
 
 ANSWER_TIMEOUT_S: Final = 5.0
@@ -280,7 +280,8 @@ class Collector:
         users = await known_users(self._admin) or ()
         quotas = await self._admin.list_quotas()
         try:
-            rules = [acl for acl in await self._admin.list_acls() if rule_problem(acl, users)]
+            problems = await rule_problems(self._admin, await self._admin.list_acls(), users)
+            rules = [acl for acl, problem in problems.items() if problem]
         except SecurityDisabledError:
             rules = []
         denying = sum(acl.permission is Permission.DENY for acl in rules)

@@ -49,7 +49,7 @@ def check_saturation(facts: Facts) -> Iterator[Finding]:
 def _cost(client: ClientCost) -> str:
     name = repr(client.client_id) if client.client_id else "no client id"
     more = f" and {counted(client.hosts - 1, 'other host')}" if client.hosts > 1 else ""
-    return f"{name} ({client.principal} at {client.host}{more}) {client.share:.1%}"
+    return f"{name} ({client.principal or 'logins'} at {client.host}{more}) {client.share:.1%}"
 
 
 def _remedy(load: BrokerLoad) -> str:

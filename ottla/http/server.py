@@ -42,11 +42,11 @@ from ottla.http.negotiation import metrics_content_type
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationError, BrokerNotAvailableError, OttlaError
 from ottla.model.limits import KIB
+from ottla.model.load import NOT_LOGGED_IN
 from ottla.runtime.accepting import Acceptor, first_byte
 from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.runtime.scheduler import Work, scheduled, turn, work_for
 from ottla.security.handshake import accept_tls
-from ottla.security.identity import ANONYMOUS
 
 HTTP_BODY_BYTES_MAX: Final = 1_500 * KIB
 """The largest request body for a page: a console form with a record of 1 MiB, the default
@@ -189,7 +189,7 @@ class HttpServer:
 
     async def _serve_all(self, connection: Connection) -> None:
         idle_s = HTTP_REQUEST_TIMEOUT_S
-        work_for(ANONYMOUS, "", connection.client.remote[0])
+        work_for(NOT_LOGGED_IN, "", connection.client.remote[0])
         close = task_closer()
         may_keep = partial(self._may_keep, connection, close)
         try:

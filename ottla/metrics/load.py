@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from ottla.metrics.counters import Counter, Gauge, Registry
 from ottla.model.limits import KIB
-from ottla.model.load import BrokerLoad, ClientCost
+from ottla.model.load import NOT_LOGGED_IN, BrokerLoad, ClientCost
 from ottla.runtime.intervals import until_next_beat_s
 from ottla.runtime.scheduler import (
     BROKER,
@@ -219,6 +219,7 @@ async def _costliest(samples: Sequence[_Sample]) -> tuple[ClientCost, ...]:
     async for client, cost_s in paced(costs, Work.CONTROL):
         if client not in (BROKER, OTHERS):
             by_host[client.principal, client.client_id][client.host] += cost_s
+    _charge_logins(by_host)
     return tuple(
         ClientCost(
             principal=principal,
@@ -231,3 +232,16 @@ async def _costliest(samples: Sequence[_Sample]) -> tuple[ClientCost, ...]:
             CLIENTS_MAX, by_host.items(), key=lambda each: sum(each[1].values())
         )
     )
+
+
+def _charge_logins(by_host: dict[tuple[str, str], dict[str, float]]) -> None:
+    """Add what a named client cost before its logins to its user, if it has only one."""
+    principals: dict[str, list[str]] = defaultdict(list)
+    for principal, client_id in by_host:
+        if principal != NOT_LOGGED_IN and client_id:
+            principals[client_id].append(principal)
+    for client_id, (principal, *others) in principals.items():
+        before, hosts = (NOT_LOGGED_IN, client_id), by_host[principal, client_id]
+        if not others and before in by_host and by_host[before].keys() <= hosts.keys():
+            for host, cost_s in by_host.pop(before).items():
+                hosts[host] += cost_s

@@ -13,8 +13,14 @@ failover.
 LIVE_WAIT_MAX_MS: Final = 10
 """A request takes several turns, so applications see several times this delay."""
 
-WAITING_BUSY_SHARE_MIN: Final = 0.5
-"""Waits in a loop that is mostly idle come from a short burst."""
+WAITING_SHARE_MIN: Final = 0.5
+"""Waits at a lower load come from a short burst, or from work that more load would displace."""
+
+NOT_LOGGED_IN: Final = ""
+"""The principal that is charged for handshakes and logins, before a client has one of its own."""
+
+NOT_LOGGED_IN_SHARE_MIN: Final = 0.05
+"""Every client costs a little before its login. Only a flood of connections is worth reporting."""
 
 CONSOLE_CLIENT_ID: Final = "ottla-console"
 
@@ -24,6 +30,7 @@ class ClientCost:
     """The time that a broker spends on all connections with one principal and client id."""
 
     principal: str
+    """Empty for the time that connections took before their login."""
     client_id: str
     host: str
     """The address that costs most."""
@@ -59,10 +66,15 @@ class BrokerLoad:
     def is_saturated(self) -> bool:
         """Whether live work fills the loop, or waits long. Bulk work alone never saturates it."""
         return self.needed_share >= FULL_SHARE or (
-            self.live_wait_ms >= LIVE_WAIT_MAX_MS and self.busy_share >= WAITING_BUSY_SHARE_MIN
+            self.live_wait_ms >= LIVE_WAIT_MAX_MS and self.needed_share >= WAITING_SHARE_MIN
         )
 
 
 def applications_of(load: BrokerLoad) -> list[ClientCost]:
     """Return the costliest clients without the console, which is active while someone looks."""
-    return [each for each in load.clients if each.client_id != CONSOLE_CLIENT_ID]
+    return [
+        each
+        for each in load.clients
+        if each.client_id != CONSOLE_CLIENT_ID
+        and (each.principal != NOT_LOGGED_IN or each.share >= NOT_LOGGED_IN_SHARE_MIN)
+    ]

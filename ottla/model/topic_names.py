@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from ottla.model.errors import InvalidTopicError
+from ottla.model.errors import InvalidTopicError, UnknownTopicIdError
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 
 CONSUMER_OFFSETS: Final = "__consumer_offsets"
@@ -57,3 +57,11 @@ def check_topic_name_length(name: str) -> None:
             f"a topic name of {len(name)} characters is too long; use at most "
             f"{TOPIC_NAME_CHARACTERS_MAX}"
         )
+
+
+def replaced_topic_error(name: str) -> UnknownTopicIdError:
+    """Return the error for a change that was meant for an earlier topic of this name."""
+    return UnknownTopicIdError(
+        f"topic {name} was deleted and created again in the meantime; check the new topic before "
+        "you repeat this"
+    )

@@ -136,9 +136,22 @@ def unknown_user_note(user: str, users: Collection[str]) -> str | None:
     if user in {"", EVERY, _ANONYMOUS, *users} or _ATTRIBUTE.search(user):
         return None
     return (
-        f"user {user[:100]!r} has no password, so this applies only to a token with that name; "
-        "check the spelling, or add the user (ottla user add)"
+        f"there is no user {user[:100]!r} with a password, so this applies only to a token with "
+        "that name; check the spelling, or add the user (ottla user add)"
     )
+
+
+def new_user_problem(user: str) -> str | None:
+    """Return why rules could not tell a user of this name from others."""
+    if user == EVERY:
+        return "a user cannot be named '*', which stands for all users in rules; choose a name"
+    if user == _ANONYMOUS:
+        return f"a user cannot be named {user}, like all clients without a login; choose a name"
+    if not user.isprintable():
+        return f"the user name {user[:100]!r} has a character that is not printable; remove it"
+    if _OTHER_TYPE.match(user):
+        return _user_problem(user, ())
+    return _exact_name_problem("user", user, stars=len(user))
 
 
 def _starred(kind: str, name: str) -> str | None:

@@ -1,7 +1,7 @@
 """Compares two schemas line by line, for ``ottla schema diff`` and the console.
 
-Avro and JSON Schema are indented first, so their white space makes no difference. This only shows
-what was edited; :mod:`ottla.schemas.checks` decides whether a change is compatible.
+Avro and JSON Schema are indented first, so white space and escapes make no difference. This only
+shows what was edited; :mod:`ottla.schemas.checks` decides whether a change is compatible.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ COMPARISONS_MAX: Final = 1_000_000
 """Pairs of lines per comparison, a few tenths of a second. The rest then counts as replaced."""
 
 _LINE_END: Final = re.compile(r"\r\n|\r|\n")
+_ESCAPES: Final = re.compile(r"\\\\|\\/|(?:\\u[0-9a-fA-F]{4})+")
 
 
 class Line(Struct, frozen=True):
@@ -51,7 +52,7 @@ def readable_lines(schema: Schema) -> list[str]:
     """Return a schema's text for people: JSON is indented, and Protobuf stays as it was written."""
     text = schema.text
     if schema.type is not SchemaType.PROTOBUF and _is_json(text):
-        text = indented(text)
+        text = _ESCAPES.sub(_unescaped, indented(text))
     return _LINE_END.split(text.rstrip())
 
 
@@ -77,6 +78,14 @@ def _compared_lines(schema: Schema, *, with_type: bool) -> list[str]:
         for each in sorted(schema.references)
     ]
     return [*readable_lines(schema), *references, *([f"type {schema.type}"] if with_type else ())]
+
+
+def _unescaped(escapes: re.Match[str]) -> str:
+    """Return the characters themselves, except those that JSON must escape, or nobody could see."""
+    return "".join(
+        json.dumps(each, ensure_ascii=not each.isprintable())[1:-1]
+        for each in json.loads(f'"{escapes[0]}"')
+    )
 
 
 def _is_json(text: str) -> bool:

@@ -8,9 +8,9 @@ import ssl
 from typing import Final
 
 from ottla.model.limits import KAFKA_TLS_HANDSHAKE_TIME_MAX_S, KAFKA_TLS_SHUTDOWN_TIME_MAX_S
+from ottla.model.load import NOT_LOGGED_IN
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import Work, running_scheduler, turn, work_for
-from ottla.security.identity import ANONYMOUS
 from ottla.security.tls import report_handshake
 from ottla.security.tls_reads import ExactReads
 
@@ -41,7 +41,7 @@ HANDSHAKE_COST_S: Final = 0.004
 
 async def wait_to_shake_hands(host: str) -> None:
     """Wait for the turn of a client's handshake, which then runs in the transport's callbacks."""
-    work_for(ANONYMOUS, "", host)
+    work_for(NOT_LOGGED_IN, "", host)
     await turn(Work.REQUEST)
     running_scheduler().charge(HANDSHAKE_COST_S)
 

@@ -230,7 +230,7 @@ class ListOffsetsResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[ListOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...
 
 class DeleteRecordsRequest(_message.Message):
-    __slots__ = ("partitions",)
+    __slots__ = ("partitions", "topic_ids")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition", "before_offset")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -240,9 +240,18 @@ class DeleteRecordsRequest(_message.Message):
         partition: int
         before_offset: int
         def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., before_offset: _Optional[int] = ...) -> None: ...
+    class TopicIdsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: bytes
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_IDS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[DeleteRecordsRequest.Partition]
-    def __init__(self, partitions: _Optional[_Iterable[_Union[DeleteRecordsRequest.Partition, _Mapping]]] = ...) -> None: ...
+    topic_ids: _containers.ScalarMap[str, bytes]
+    def __init__(self, partitions: _Optional[_Iterable[_Union[DeleteRecordsRequest.Partition, _Mapping]]] = ..., topic_ids: _Optional[_Mapping[str, bytes]] = ...) -> None: ...
 
 class DeleteRecordsResponse(_message.Message):
     __slots__ = ("partitions",)

@@ -22,6 +22,7 @@ from tests.access.secured_broker import (
 )
 from tests.console.browser import hidden_fields, visit
 
+LEAVER = "leaver"
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
           "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css",
           "subject": f"{TOPIC}-none-value", "schema": 999, "suffix": "csv"}  # fmt: skip
@@ -38,7 +39,12 @@ def row(
     path = at or pattern.replace(":path", "").format(**PLACES)
 
     async def is_served(broker: SecuredBroker) -> bool:
-        if DOOMED_TOPIC in path:
+        if "remove-user" in path:
+            await broker.admin.set_password(LEAVER, "x")
+        if pattern.endswith("/empty"):
+            await broker.create_doomed_topic()
+            await broker.store(DOOMED_TOPIC, b"x")
+        elif DOOMED_TOPIC in path:
             await broker.create_doomed_topic()
         reply = await visit(
             broker.console, method, path, fields, authorization=broker.authorization
@@ -64,11 +70,12 @@ RECORD = "/topics/{topic}/records/{partition}/{offset}"
 CONSOLE_ROWS = [
     row("GET /", NO_RIGHT, shows="<html"),
     row("GET /login", NO_RIGHT),
+    row("POST /logout", NO_RIGHT),
     row("GET /static/{name}", NO_RIGHT),
 
     row("GET /topics", "describe topic", shows=f"/topics/{TOPIC}"),
     row("GET /new-topic", CREATE, name=MISSING_TOPIC),
-    row("POST /topics", CREATE, name=TOPIC),
+    row("POST /new-topic", CREATE, name=TOPIC),
     row("GET /topics/{topic}", "describe topic"),
     row("GET /topics/{topic}/partitions", "describe topic"),
     row("GET /topics/{topic}/groups", "describe topic"),
@@ -76,7 +83,8 @@ CONSOLE_ROWS = [
     row("GET /topics/{topic}/enlarge", "alter topic", partitions="2"),
     row("POST /topics/{topic}/enlarge", "alter topic", partitions="1"),
     row("GET /topics/{topic}/empty", "describe topic"),
-    row("POST /topics/{topic}/empty", "delete topic", confirm=TOPIC, ends="0:0"),
+    row("POST /topics/{topic}/empty", "delete topic",
+        at=f"/topics/{DOOMED_TOPIC}/empty", confirm=DOOMED_TOPIC),
     row("GET /topics/{topic}/delete", "describe topic"),
     row("POST /topics/{topic}/delete", "delete topic",
         at=f"/topics/{DOOMED_TOPIC}/delete", confirm=DOOMED_TOPIC),
@@ -113,10 +121,12 @@ CONSOLE_ROWS = [
     row("POST /transactions", "alter cluster and describe transactional_id", id=TRANSACTIONAL_ID),
 
     row("GET /connectors", "describe cluster", shows=CONNECTOR),
-    row("GET /connectors/{connector}", "describe cluster"),
-    row("POST /connectors/{connector}", "alter cluster", action="resume"),
+    row("GET /connectors/{connector:path}", "describe cluster"),
+    row("POST /connectors", "alter cluster", name=CONNECTOR, action="resume"),
     row("GET /access", "describe cluster"),
-    row("POST /access/users", "alter cluster", name="bob", remove="1"),
+    row("POST /access/users", "alter cluster", name=LEAVER, password="x"),
+    row("GET /access/remove-user", "describe cluster", name=LEAVER),
+    row("POST /access/remove-user", "alter cluster", name=LEAVER),
     row("POST /access/rules", "alter cluster",
         user="bob", operation="read", type="topic", name=TOPIC),
     row("GET /quotas", "describe_configs cluster"),

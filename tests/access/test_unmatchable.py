@@ -170,7 +170,7 @@ async def test_command_shows_a_prefix_without_a_star_and_notes_an_unknown_user(b
     listed = await run(broker, acl, "list")
 
     assert added.stdout == "User:bob may write every topic with the prefix 'hr.' from ::1\n"
-    assert "'bob' has no password" in added.stderr
+    assert "there is no user 'bob'" in added.stderr
     assert listed.stdout == "User:bob\tmay\twrite\ttopic prefix\thr.\t::1\n"
 
 

@@ -78,7 +78,7 @@ def test_user_sees_what_a_rule_allows_until_it_is_removed(page, cluster, chromiu
     page.locator("[action='/access/users']").get_by_label("Name").fill("billing")
     page.get_by_label("New password").fill("secret")
     page.keyboard.press("Enter")
-    page.get_by_text("billing has a new password.").wait_for()
+    page.get_by_text("User billing was added.").wait_for()
 
     cluster.brokers[2].kill()
     form = page.locator("[action='/access/rules']")
@@ -104,8 +104,9 @@ def test_user_sees_what_a_rule_allows_until_it_is_removed(page, cluster, chromiu
     form.locator("[name=name]").fill(topic)
     page.keyboard.press("Enter")
     page.get_by_text("Denied: no rule allows it.").wait_for()
-    confirm(page.get_by_role("row", name="billing SCRAM"), "Remove")
-    page.get_by_text("No user has a password.").wait_for()
+    page.get_by_role("link", name="Remove billing").click()
+    page.get_by_role("button", name="Remove billing").click()
+    page.get_by_text("Removed the user billing.").wait_for()
 
 
 def test_quota_is_set_and_removed(page, cluster):

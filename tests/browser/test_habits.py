@@ -71,6 +71,6 @@ def test_full_disk_is_freed(page, tmp_path, request):
         page.get_by_role("button", name="Empty…").click()
         page.get_by_label("name to confirm").fill("debug")
         page.keyboard.press("Enter")
-        page.get_by_text("The records were deleted.").wait_for()
+        page.get_by_text("The records of debug were deleted.").wait_for()
 
         assert sent[-1].result(timeout_s=40).offset == 35

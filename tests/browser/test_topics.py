@@ -24,7 +24,7 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
     page.keyboard.press("Enter")
     page.get_by_text("will have 2 partitions, each on 3 brokers.").wait_for()
     page.locator("button:focus").press("Enter")
-    page.get_by_text("Created.").wait_for()
+    page.get_by_text("Created the topic made-in-a-browser.").wait_for()
 
     page.get_by_label("retention.ms", exact=True).fill("3600000")
     page.keyboard.press("Enter")
@@ -34,7 +34,7 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
     page.keyboard.press("Enter")
     page.get_by_text("will have 3 partitions instead of 2.").wait_for()
     page.locator("button:focus").press("Enter")
-    page.get_by_text("There are 3 partitions now.").wait_for()
+    page.get_by_text("made-in-a-browser now has 3 partitions.").wait_for()
 
     cluster.brokers[2].kill()
     with Producer(cluster.grpc) as producer:
@@ -43,12 +43,12 @@ def test_topic_lives_and_dies_by_keyboard(page: Page, cluster: OttlaCluster) -> 
     page.get_by_text("deletes 1 record of made-in-a-browser").wait_for()
     page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")
     page.keyboard.press("Enter")
-    page.get_by_text("The records were deleted.").wait_for()
+    page.get_by_text("The records of made-in-a-browser were deleted.").wait_for()
 
     page.get_by_role("button", name="Delete the topic…").press("Enter")
     page.locator("[name=confirm]:focus").press_sequentially("made-in-a-browser")
     page.keyboard.press("Enter")
-    page.wait_for_url("**/topics")
+    page.get_by_text("Deleted the topic made-in-a-browser.").wait_for()
     assert page.get_by_role("link", name="made-in-a-browser").count() == 0
 
 

@@ -7,6 +7,7 @@ import re
 import threading
 from collections import Counter
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
 
 
 class FakeWorker:
@@ -76,6 +77,13 @@ class FakeWorker:
             return 200, {"status": "healthy"}
         if path == "/connectors?expand=status":
             return 200, {name: {"status": self._status(name)} for name in self.configs}
+        if path == "/connectors?expand=status&expand=info":
+            return 200, {
+                name: {"status": self._status(name), "info": {"config": config}}
+                for name, config in self.configs.items()
+            }
+        if "%2F" in path:
+            return 400, {"message": "Ambiguous URI path separator", "url": path, "status": "400"}
         if (method, path) == ("POST", "/connectors"):
             if "initial_state" in document:
                 self.states[document["name"]] = document["initial_state"]
@@ -97,6 +105,7 @@ class FakeWorker:
                 return 200, self.slot
             return 200, {"findings": self.findings.get(route, [])}
         name, _, rest = path.removeprefix("/connectors/").partition("/")
+        name = unquote(name)
         if (method, rest) == ("PUT", "config"):
             return self._put(name, document, 200)
         if name not in self.configs:

@@ -9,6 +9,7 @@ import pytest
 from ottla.cli.server.console import console_of
 from ottla.config.broker_config import broker_config
 from ottla.console.application import console
+from ottla.console.login import LOGGED_OUT
 from tests.console.browser import basic, routes_of, visit
 
 PASSED = 503
@@ -152,7 +153,7 @@ async def test_form_may_name_its_character_set():
 async def test_form_through_a_proxy_that_hides_the_host_needs_a_known_origin(headers, is_served):
     application = configured({"http.console.hosts": "Proxy.example,other.example:8080"})
 
-    assert (await statuses(application, ["POST /topics"], **headers) != {403}) == is_served
+    assert (await statuses(application, ["POST /new-topic"], **headers) != {403}) == is_served
 
 
 @pytest.mark.parametrize(
@@ -173,3 +174,31 @@ async def test_header_has_the_configured_name_of_the_cluster():
     page = await visit(configured({"http.console.cluster.name": "eu <1>"}), "GET", "/")
 
     assert "<b>eu &lt;1&gt;</b>" in page.text
+
+
+@pytest.mark.parametrize("path", ["/nowhere", "/access/rules"])
+async def test_unknown_address_has_the_navigation_and_the_guards(path):
+    page = await visit(CONSOLE, "GET", path)
+
+    assert (page.status, 'href="/topics"' in page.text) == (404, True)
+    assert (await visit(CONSOLE, "GET", path, host="other.example")).status == 403
+
+
+async def test_page_that_asks_for_a_login_says_where_the_first_password_is():
+    page = await visit(console(lambda: None, has_users=True, needs_user=True), "GET", "/")
+
+    assert "certs/admin.toml" in page.text
+
+
+async def test_browser_that_has_logged_out_is_asked_for_a_password_only_on_request():
+    application = console(lambda: None, has_users=True, needs_user=True)
+    logged_out = basic(*LOGGED_OUT)
+
+    pages = [
+        await visit(application, "GET", at, authorization=logged_out) for at in ("/", "/login")
+    ]
+
+    assert [(page.status, "www-authenticate" in page.headers) for page in pages] == [
+        (401, False),
+        (401, True),
+    ]

@@ -27,8 +27,8 @@ async def produce(site, topic, *records):
             await producer.send_and_wait(topic, **{"value": b"x", **record})
 
 
-def partition_written(reply):
-    return int(re.search(r"sent=(\d+)", reply.headers["location"])[1])
+async def partition_written(site, reply):
+    return int(re.search(r", partition (\d+), offset", await site.after(reply))[1])
 
 
 async def test_overview_leads_with_a_group_that_is_behind_and_a_failed_connector(site):
@@ -56,7 +56,9 @@ async def test_same_topic_means_the_same_partition_and_a_key_can_be_deleted(site
     record = f"/topics/{topic}/records/{elsewhere}"
 
     assert "Delete this key" in await site.text(f"{record}/0")
-    assert partition_written(await site.post(f"{record}/0/again", to=topic)) == elsewhere
+    assert (
+        await partition_written(site, await site.post(f"{record}/0/again", to=topic)) == elsewhere
+    )
     await site.post(f"{record}/0/again", to=topic, tombstone="1")
     assert "Value null" in await site.text(f"{record}/2")
 
@@ -68,7 +70,7 @@ async def test_produced_record_goes_to_the_partition_that_has_its_key(site):
 
     reply = await site.post(f"/topics/{topic}/records", key="k", deletes="1")
 
-    assert partition_written(reply) == elsewhere
+    assert await partition_written(site, reply) == elsewhere
 
 
 async def test_new_key_follows_the_hash_that_the_topic_was_written_with(site):
@@ -79,7 +81,7 @@ async def test_new_key_follows_the_hash_that_the_topic_was_written_with(site):
 
     reply = await site.post(f"/topics/{topic}/records", key=new["key"].decode())
 
-    assert partition_written(reply) == new["partition"]
+    assert await partition_written(site, reply) == new["partition"]
 
 
 async def test_compacted_topic_is_not_offered_for_emptying(site):

@@ -17,7 +17,9 @@ from ottla.cli.server.console import console_of
 from ottla.client import Producer
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.broker_config import broker_config
+from ottla.console.application import console
 from ottla.console.browsing import LOOK_S
+from ottla.console.clients import Reach
 from ottla.record.varint import encode
 from ottla.schemas.codec.framing import prefix_of
 from ottla.schemas.model import Schema, SchemaType
@@ -431,3 +433,38 @@ async def test_download_with_a_forbidden_schema_is_rejected(site, registry, part
     reply = await as_user(site, f"/topics/{topic}/records.jsonl")
 
     assert (reply.status, "cannot be decoded" in reply.text) == (400, True)
+
+
+@pytest.mark.parametrize("path", ["/subjects", "/subjects/users-value", "/schemas/1"])
+@pytest.mark.parametrize(
+    "failure",
+    [
+        (500, {"error_code": 50001, "message": "Error in the backend data store"}),
+        (401, {"error_code": 401, "message": "Unauthorized"}),
+        (200, b"<html>A proxy's page</html>"),
+        (0, b""),
+    ],
+)
+async def test_schema_pages_report_a_failing_registry_and_recover(site, failure, path):
+    with FakeRegistry() as fake:
+        fake.add("users-value", USER)
+        registry = SchemaRegistry(fake.url, request_timeout_ms=200)
+        pages = console(lambda: Reach(site.address, {}), other_registry=registry)
+        fake.failure = failure
+        failed = await visit(pages, "GET", path)
+        fake.failure = None
+        recovered = await visit(pages, "GET", path)
+
+    assert failed.status in {400, 503}
+    assert "registry" in failed.text.partition('role="alert"')[2].partition("</p>")[0]
+    assert recovered.status == 200
+
+
+async def test_differences_show_escaped_letters_as_they_are_read(site, registry):
+    for doc in ("Größe", "Höhe"):
+        text = json.dumps({"type": "record", "name": "Box", "doc": doc, "fields": []})
+        await registry.register("boxes-value", Schema(SchemaType.AVRO, text))
+
+    shown = await site.text("/subjects/boxes-value")
+
+    assert '- "doc": "Größe", + "doc": "Höhe",' in shown

@@ -76,14 +76,17 @@ def test_overview_shows_the_checks_and_the_brokers(browser: Browser) -> None:
 
 
 def test_topic_is_created_and_deleted(browser: Browser, ottla_shared_broker: OttlaBroker) -> None:
-    created = browser.post("/topics", name="made-here", partitions="3", retention="86400000")
-    assert "Created." in created.text
+    question = browser.get("/new-topic?name=made-here&partitions=3&retention=86400000")
+    created = browser.confirm("/new-topic", question)
+    assert "Created the topic made-here." in created.text
     assert 'value="86400000"' in created.raw
 
-    refused = browser.post("/topics/made-here/delete", confirm="made")
-    assert (refused.status, "To delete made-here, type its name." in refused.text) == (400, True)
+    path = "/topics/made-here/delete"
+    refused = browser.confirm(path, browser.get(path), confirm="made")
+    assert (refused.status, "type the name made-here." in refused.text) == (400, True)
 
-    browser.post("/topics/made-here/delete", confirm="made-here")
+    deleted = browser.confirm(path, browser.get(path), confirm="made-here")
+    assert "Deleted the topic made-here." in deleted.text
     with Admin(ottla_shared_broker.grpc) as admin:
         assert "made-here" not in admin.list_topics()
 
@@ -106,7 +109,7 @@ def test_invalid_setting_is_refused_in_a_sentence(browser: Browser, ottla_topic:
 def test_record_that_is_written_is_shown_as_text(browser: Browser, ottla_topic: str) -> None:
     written = browser.post(f"/topics/{ottla_topic}/records", key="k", value="<b>größer</b>")
 
-    assert "Produced to partition 0, offset 0." in written.text
+    assert f"Produced to {ottla_topic}, partition 0, offset 0." in written.text
     assert "&lt;b&gt;größer&lt;/b&gt;" in written.raw
 
 
@@ -189,7 +192,7 @@ def test_topic_that_does_not_exist_is_an_error(browser: Browser) -> None:
 def test_page_of_another_site_changes_nothing(browser: Browser) -> None:
     browser.headers["Origin"] = "http://evil.example"
 
-    assert browser.post("/topics", name="evil").status == 403
+    assert browser.post("/new-topic", name="evil").status == 403
     assert browser.get("/topics/evil").status == 404
 
 

@@ -72,7 +72,8 @@ def test_user_is_removed(browser: Browser) -> None:
     browser.post("/access/users", name="bob", password="x")
     assert "bob" in browser.get("/access").text.partition("Users")[2]
 
-    assert "bob can no longer log in." in browser.post("/access/users", name="bob", remove="1").text
+    question = browser.get("/access/remove-user?name=bob")
+    assert "Removed the user bob." in browser.confirm("/access/remove-user", question).text
 
 
 def test_rule_that_decides_is_named(browser: Browser) -> None:
@@ -91,7 +92,7 @@ def test_rule_is_removed_alone(browser: Browser) -> None:
     removed = browser.post("/access/rules", **rule, host="*", deny="1", remove="1")
 
     assert "Removed: User:eve may not all group g." in removed.text
-    assert "eve allow all group g" in removed.text
+    assert "eve no such user; only for a token allow all group g" in removed.text
 
 
 def test_quota_is_set_and_removed(browser: Browser) -> None:
@@ -100,10 +101,7 @@ def test_quota_is_set_and_removed(browser: Browser) -> None:
     shown = browser.post("/quotas", **quota, value="1,000,000")
     assert "every other user producer_byte_rate 1,000,000" in shown.text
 
-    assert (
-        "every other user producer_byte_rate 1"
-        not in browser.post("/quotas", **quota, remove="1").text
-    )
+    assert "There are no quotas." in browser.confirm("/quotas", shown).text
 
 
 def test_open_transaction_is_aborted(browser: Browser, broker: BrokerProcess) -> None:
@@ -130,14 +128,15 @@ def test_failed_task_has_its_reason_and_secrets_are_hidden(
     worker.fail("shop", TRACE)
     assert "the table <orders> is gone" in browser.get("/connectors").text
 
-    shown = browser.post("/connectors/shop", action="restart")
+    shown = browser.confirm("/connectors", browser.get("/connectors/shop"), action="restart")
     assert "shop was restarted." in shown.text
     assert ("db1" in shown.text, "geheim" in shown.raw) == (True, False)
 
 
 def test_connector_is_paused_and_resumed(browser: Browser) -> None:
-    assert "connector paused" in browser.post("/connectors/shop", action="pause").text
-    assert "connector running" in browser.post("/connectors/shop", action="resume").text
+    paused = browser.confirm("/connectors", browser.get("/connectors/shop"), action="pause")
+    assert "connector paused" in paused.text
+    assert "connector running" in browser.confirm("/connectors", paused, action="resume").text
 
 
 def test_setting_of_all_brokers_is_changed_and_taken_back(browser: Browser) -> None:
@@ -156,7 +155,9 @@ def test_user_without_the_right_sees_nothing_of_the_cluster(
 
 
 def test_user_without_the_right_changes_no_connector(broker: BrokerProcess) -> None:
-    answer = Browser(broker.http_url, user="ann:secret").post("/connectors/shop", action="pause")
+    answer = Browser(broker.http_url, user="ann:secret").confirm(
+        "/connectors", Browser(broker.http_url).get("/connectors/shop"), action="pause"
+    )
 
     assert answer.status >= 400
     assert "connector running" in Browser(broker.http_url).get("/connectors/shop").text

@@ -7,7 +7,7 @@ import pytest
 from ottla.metrics.exposition import page
 from ottla.metrics.load import LoadMeter, ThreadTimes
 from ottla.metrics.registry import BrokerMetrics
-from ottla.model.load import BrokerLoad, ClientCost
+from ottla.model.load import NOT_LOGGED_IN, BrokerLoad, ClientCost, applications_of
 from ottla.runtime.scheduler import Scheduler, Work, work_for
 
 
@@ -19,7 +19,9 @@ class Loop:
         self.meter = LoadMeter(self.registry, lambda: ThreadTimes(self.worked_s, self.cpu_wait_s))
         self.meter.sample(self.scheduler, 0)
 
-    def run(self, seconds, *, share, work=Work.WRITE, cpu_wait_share=0, client=("", "app", "")):
+    def run(
+        self, seconds, *, share, work=Work.WRITE, cpu_wait_share=0, client=("User:ann", "app", "")
+    ):
         def step():
             self.worked_s += 2 * share
 
@@ -100,6 +102,7 @@ async def test_saturated_broker_is_scraped_even_if_it_has_no_time_to_sample():
 def test_long_waits_are_saturation_only_in_a_busy_loop():
     assert BrokerLoad(busy_share=1, bulk_share=0.3, live_wait_ms=10).is_saturated
     assert not BrokerLoad(busy_share=0.2, live_wait_ms=100).is_saturated
+    assert not BrokerLoad(busy_share=0.6, bulk_share=0.46, live_wait_ms=100).is_saturated
 
 
 async def test_waits_are_counted_by_class():
@@ -130,3 +133,23 @@ async def test_clients_are_ranked_by_their_recent_cost_on_all_hosts():
         ClientCost(principal="User:bob", client_id="web", host="c", hosts=2, share=0.25),
         ClientCost(principal="User:ann", client_id="shop", host="a", hosts=1, share=0.2),
     )
+
+
+async def test_time_before_a_login_is_charged_to_the_user_of_that_client():
+    loop = Loop()
+
+    loop.run(4, share=0.5, client=(NOT_LOGGED_IN, "shop", "a"))
+    loop.run(2, share=0.25, client=("User:ann", "shop", "a"))
+
+    assert (await loop.meter.describe()).clients == (
+        ClientCost(principal="User:ann", client_id="shop", host="a", hosts=1, share=0.25),
+    )
+
+
+@pytest.mark.parametrize(("share", "is_listed"), [(0.01, False), (0.5, True)])
+async def test_handshakes_count_as_a_client_only_in_a_flood(share, is_listed):
+    loop = Loop()
+
+    loop.run(10, share=share, client=(NOT_LOGGED_IN, "", "a"))
+
+    assert bool(applications_of(await loop.meter.describe())) == is_listed

@@ -243,7 +243,7 @@ def list_users(*, as_json: bool, connection: Connection) -> None:
 @click.argument("name", metavar="NAME")
 @connection_options
 def remove_user(name: str, *, connection: Connection) -> None:
-    """Delete a user's password, but not the user's ACLs."""
+    """Remove a user, and the rules that allow it something."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.delete_user(connection, name)

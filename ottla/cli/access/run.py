@@ -10,17 +10,19 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import checked_access
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.users import Removal, plan_removal, remove_user, save_user
 from ottla.model.acls import (
     Acl,
     AclFilter,
     Operation,
     PatternType,
     Permission,
+    Resource,
     ResourceType,
     word,
 )
 from ottla.model.image import QuotaEntity
-from ottla.model.unmatchable import quota_problem, rule_problem
+from ottla.model.unmatchable import quota_problem
 
 ResourceName = tuple[ResourceType, str]
 
@@ -66,7 +68,7 @@ def list_(
         filters = _selected(user, None, resource, PatternType.MATCH)
         acls = [acl for which in filters for acl in await admin.list_acls(which)]
         users = await checked_access.known_users(admin) or ()
-        return {acl: rule_problem(acl, users) for acl in acls}
+        return await checked_access.rule_problems(admin, acls, users)
 
     problems = with_admin(connection, call)
     if as_json:
@@ -103,10 +105,14 @@ def test(
     host: str,
 ) -> None:
     """Say whether something is allowed."""
-    verdict = with_admin(
+    verdict, note = with_admin(
         connection,
-        lambda admin: admin.test_access(principal, operation, *resource, host=host),
+        lambda admin: checked_access.check_permission(
+            admin, principal, operation, Resource(*resource), host
+        ),
     )
+    if note:
+        say(f"note: {note}")
     if not verdict.is_allowed:
         raise CommandError(f"refused: {verdict.reason}")
     print(f"allowed: {verdict.reason}")
@@ -114,14 +120,23 @@ def test(
 
 def set_password(connection: Connection, user: str, password: str) -> None:
     """Give a user a password."""
-    with_admin(connection, lambda admin: admin.set_password(user, password))
-    print(f"user {user} has a new password")
+    print(with_admin(connection, lambda admin: save_user(admin, user, password)))
 
 
 def delete_user(connection: Connection, user: str) -> None:
-    """Take a user's password away."""
-    with_admin(connection, lambda admin: admin.delete_user(user))
+    """Remove a user with the rules that allow it something."""
+
+    async def call(admin: Admin) -> Removal:
+        plan = await plan_removal(admin, user)
+        await remove_user(admin, plan)
+        return plan
+
+    plan = with_admin(connection, call)
     print(f"user {user} can no longer log in")
+    for acl in plan.removed:
+        print(f"removed: {acl}")
+    for acl in plan.kept:
+        print(f"kept, because removing it could allow more: {acl}")
 
 
 def list_users(connection: Connection, *, as_json: bool) -> None:
@@ -148,9 +163,11 @@ def set_quotas(
 
 def remove_quotas(connection: Connection, entity: QuotaEntity, keys: Sequence[str]) -> None:
     """Remove quotas."""
-    with_admin(connection, lambda admin: checked_access.remove_quotas(admin, entity, keys))
+    removed = with_admin(
+        connection, lambda admin: checked_access.remove_quotas(admin, entity, keys)
+    )
     for key in keys:
-        print(f"{_owner(entity)}: {key} removed")
+        print(f"{_owner(entity)}: {key} {'removed' if key in removed else 'was not set'}")
 
 
 def list_quotas(connection: Connection, *, as_json: bool) -> None:

@@ -13,6 +13,7 @@ from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, printable, say
+from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.queue.letters import CELL_CHARACTERS_MAX, as_document, cell_of
 from ottla.cli.records.decoding import Decoding
 from ottla.client.admin.admin import Admin
@@ -154,11 +155,12 @@ def change(
 
 def purge(connection: Connection, name: str, *, yes: bool, as_json: bool) -> None:
     """Show what would be lost, ask, and purge a queue."""
+    previewed = PreviewedTopics(connection, [name])
     queue = with_admin(connection, lambda admin: admin.describe_queue(name))
     if has_jobs(queue):
         say(purge_summary(queue))
         confirm(f"Purge queue {name}?", yes=yes)
-    count = with_admin(connection, lambda admin: admin.purge_queue(name))
+    count = previewed.change(lambda admin: admin.purge_queue(name))
     if as_json:
         print_json({"queue": name, "purged": count})
     else:

@@ -13,6 +13,7 @@ from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, printable, say
+from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.record_json import encode_fields
 from ottla.client.admin.admin import Admin
@@ -83,11 +84,13 @@ def discard(
     connection: Connection, name: str, ids: Sequence[str] | None, *, yes: bool, as_json: bool
 ) -> None:
     """Ask, and discard the dead letters that were counted in the question."""
+    letters = with_admin(connection, lambda admin: letters_of(admin, name))
+    previewed = PreviewedTopics(connection, [letters.name])
     pending = with_admin(connection, lambda admin: _pending(admin, name, ids))
     if pending:
         confirm(f"Discard {counted(pending.count, 'dead letter')} of queue {name}?", yes=yes)
     selected = pending.texts() if pending or ids is None else ids
-    done = with_admin(connection, lambda admin: admin.discard_dead_letters(name, selected))
+    done = previewed.change(lambda admin: admin.discard_dead_letters(name, selected))
     _report(name, "discarded", done, as_json=as_json)
 
 

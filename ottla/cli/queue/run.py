@@ -15,6 +15,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.group import reset_offsets
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import is_group_setting
@@ -136,9 +137,10 @@ def alter(connection: Connection, name: str, configs: Mapping[str, str], *, yes:
         await admin.describe_queue(name)  # fails if the queue does not exist
         return [each for owner in values for each in await of_settings(admin, owner, values[owner])]
 
+    previewed = PreviewedTopics(connection, [name])
     confirm_stakes(with_admin(connection, check), f"Alter queue {name}?", yes=yes)
     changes = {owner: changes_of(its) for owner, its in values.items()}
-    with_admin(connection, lambda admin: admin.alter_configs(changes))
+    previewed.change(lambda admin: admin.alter_configs(changes))
     print(f"altered queue {name}")
 
 
@@ -180,9 +182,10 @@ def reset(
         )
     if dry_run:
         return
+    previewed = PreviewedTopics(connection, (row[0] for row in rows))
     confirm(f"Reset queue {name}?", yes=yes)
     offsets = {each.topic_partition: each.new for each in planned.changes}
-    with_admin(connection, lambda admin: admin.reset_queue(name, offsets))
+    previewed.change(lambda admin: admin.reset_queue(name, offsets))
     if not as_json:
         print(f"reset queue {name}")
 
@@ -200,11 +203,12 @@ def delete(
                 raise
             return None
 
+    previewed = PreviewedTopics(connection, [name])
     if (lines := with_admin(connection, losses)) is None:
         say(f"queue {name} does not exist")
         return
     confirm_stakes(lines, f"Delete queue {name}?", yes=yes)
-    with_admin(connection, lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
+    previewed.change(lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
     print(f"deleted queue {name}")
 
 

@@ -225,12 +225,14 @@ def summary(
         else "are running, but some have a defective certificate (see the log)"
     )
     options = options_to_reach(reached, plan.common.tls, profile)
+    login = f"Login admin, with the password in {profile}\n" if profile else ""
     can_grow = len(plan.voters) < REPLICAS_FOR_FAILOVER <= len(plan.brokers)
     grow = "Grow  ottla cluster grow" + options + "\n" if can_grow else ""
     return (
         f"Ottla {__version__}: {len(plan.brokers)} brokers {state}.\n\n{listing}\n\n"
         f"{archive_line(plan.common)}"
         f"{http_lines(plan.common, plan.brokers[0].http, registry)}"
+        f"{login}"
         f"Try   ottla topic create web{options}\n"
         f"{grow}{_unused_cores(plan, cores)}"
         "Stop  Ctrl-C"

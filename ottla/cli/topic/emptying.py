@@ -9,8 +9,7 @@ from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.cancelling import cancel_before_deletion
-from ottla.client.admin.emptying import Emptying, plan_emptying
+from ottla.client.admin.emptying import Emptying, check_same_topic, empty_previewed, plan_emptying
 from ottla.client.admin.logs import total_of
 from ottla.client.admin.session import session_of
 
@@ -26,13 +25,14 @@ def empty_topics(
         return {name: await plan_emptying(admin, name, before_ms=before_ms) for name in names}
 
     async def delete(admin: Admin) -> None:
-        for name in names:
-            await cancel_before_deletion(admin, name, ends)
-        await admin.delete_records(ends)
+        for name, each in plans.items():
+            await check_same_topic(admin, name, each.topic_id)
+        for name, each in plans.items():
+            if each.ends:
+                await empty_previewed(admin, name, each.topic_id, each.ends)
 
     plans = with_admin(connection, plan)
-    ends = {partition: end for each in plans.values() for partition, end in each.ends.items()}
-    if ends:
+    if any(each.ends for each in plans.values()):
         total = total_of(each.deleted for each in plans.values())
         listed = ", ".join(f"{each.deleted.records:,} of {name}" for name, each in plans.items())
         confirm(f"Permanently delete {total.text()} ({listed})?", yes=yes)

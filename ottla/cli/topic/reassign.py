@@ -15,6 +15,7 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
+from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.stakes.topic_records import stakes_of
 from ottla.client.admin.stakes.topic_risks import Risk
@@ -58,9 +59,10 @@ def reassign(
             say(f"warning: {down}; the reassignment finishes only once it is back")
         return moves, await stakes_of_moves(admin, topic, moves)
 
+    previewed = PreviewedTopics(connection, [topic])
     moves, stakes = with_admin(connection, plan)
     confirm_stakes(stakes, f"Reassign topic {topic}?", yes=yes)
-    errors = with_admin(connection, lambda admin: begin_moves(admin, moves))
+    errors = previewed.change(lambda admin: begin_moves(admin, moves))
     begun = [move for move in moves if str(move.topic_partition) not in errors]
     if errors and not begun:
         raise CommandError("\n".join(f"{name}: {error}" for name, error in errors.items()))

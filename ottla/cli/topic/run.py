@@ -12,6 +12,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
+from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.copies import copy_health_of
@@ -211,8 +212,9 @@ def alter(
         if values:
             await admin.alter_configs({resource: changes_of(values)})
 
+    previewed = PreviewedTopics(connection, [name])
     confirm_stakes(with_admin(connection, check), f"Alter topic {name}?", yes=yes)
-    with_admin(connection, apply)
+    previewed.change(apply)
     if (factor := replication_factor) is not None:
         with_admin(
             connection, lambda admin: reassign.change_replication_factor(admin, name, factor)
@@ -238,13 +240,14 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes
         for name in stakes:
             with _unless_missing(name, if_exists=if_exists):
                 await cancel_before_deletion(admin, name)
-                await admin.delete_topics([name])
+                await admin.delete_topics([name], topic_ids=previewed.ids)
                 print(f"deleted topic {name}")
 
+    previewed = PreviewedTopics(connection, names)
     stakes = with_admin(connection, check)
     question = f"Delete {plural(len(stakes), 'topic')} {named(list(stakes))}?"
     confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
-    with_admin(connection, call)
+    previewed.change(call)
 
 
 @contextmanager

@@ -1,15 +1,23 @@
-"""Adds rules and sets quotas for the command and the console, which reject what cannot match."""
+"""Adds, tests and removes rules and quotas for the commands and the console.
+
+These reject what cannot match, and say so if a user is unknown.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
 
-from ottla.client.admin.access import AccessAdmin
-from ottla.model.acls import EVERY, Acl
+from ottla.client.admin.access import AccessAdmin, AccessVerdict
+from ottla.model.acls import EVERY, Acl, Operation, Permission, Resource, ResourceType
 from ottla.model.errors import ClusterAuthorizationError, InvalidRequestError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.unmatchable import quota_problem, rule_problem, unknown_user_note
+from ottla.runtime.bounded_map import for_each
+
+_TESTS_AT_ONCE: Final = 8
 
 
 async def known_users(admin: AccessAdmin) -> Collection[str] | None:
@@ -20,10 +28,40 @@ async def known_users(admin: AccessAdmin) -> Collection[str] | None:
         return None
 
 
+async def rule_problems(
+    admin: AccessAdmin, acls: Sequence[Acl], users: Collection[str]
+) -> dict[Acl, str | None]:
+    """Return for each rule why it matches no request; ``users`` are those with a password."""
+    problems = {acl: rule_problem(acl, users) for acl in acls}
+    denying = [acl for acl in acls if acl.permission is Permission.DENY and not problems[acl]]
+    exempt = set()
+
+    async def examine(principal: str) -> None:
+        with suppress(ClusterAuthorizationError):
+            verdict = await admin.test_access(principal, Operation.ALTER, ResourceType.CLUSTER)
+            if verdict.acl is None and verdict.reason.endswith("is one of super.users"):
+                exempt.add(principal)
+
+    await for_each({acl.principal for acl in denying}, examine, at_once=_TESTS_AT_ONCE)
+    return problems | {
+        acl: f"{acl.principal} is one of super.users, to whom no rule applies; remove it there"
+        for acl in denying
+        if acl.principal in exempt
+    }
+
+
+async def check_permission(
+    admin: AccessAdmin, principal: str, operation: Operation, resource: Resource, host: str
+) -> tuple[AccessVerdict, str | None]:
+    """Return whether a user may do something, and a note if there is no such user."""
+    verdict = await admin.test_access(principal, operation, *resource, host=host)
+    return verdict, _note(principal.removeprefix("User:"), await known_users(admin))
+
+
 async def add_rule(admin: AccessAdmin, acl: Acl, *, force: bool = False) -> tuple[Acl, str | None]:
     """Add a rule; return it as it is stored, and a note if its user is unknown."""
     users = await known_users(admin)
-    if not force and (problem := rule_problem(acl, users or ())):
+    if not force and (problem := (await rule_problems(admin, [acl], users or ()))[acl]):
         raise InvalidRequestError(f"the rule cannot match: {problem}")
     stored = acl._replace(host=canonical_host(acl.host))
     await admin.create_acls([stored])
@@ -41,16 +79,23 @@ async def set_quotas(
     return _note(entity.user or "", users)
 
 
-async def remove_quotas(admin: AccessAdmin, entity: QuotaEntity, keys: Collection[str]) -> None:
-    """Remove quotas. One that is stored under the text ``*`` goes before the default does."""
-    if DEFAULT_ENTITY in entity:
-        starred = (
-            stored
-            for stored, values in (await admin.list_quotas()).items()
-            if EVERY in stored and _with_defaults(stored) == entity and values.keys() & set(keys)
-        )
-        entity = next(starred, entity)
+async def remove_quotas(
+    admin: AccessAdmin, entity: QuotaEntity, keys: Collection[str]
+) -> Collection[str]:
+    """Remove quotas, and return the keys that were set.
+
+    One that is stored under the text ``*`` goes before the default does.
+    """
+    quotas = await admin.list_quotas()
+    starred = (
+        stored
+        for stored, values in quotas.items()
+        if EVERY in stored and _with_defaults(stored) == entity and values.keys() & set(keys)
+    )
+    entity = next(starred, entity)
     await admin.alter_quotas(entity, dict.fromkeys(keys))
+    canonical = entity._replace(ip=entity.ip and canonical_host(entity.ip))
+    return {*quotas.get(entity, ()), *quotas.get(canonical, ())} & set(keys)
 
 
 def _with_defaults(entity: QuotaEntity) -> QuotaEntity:

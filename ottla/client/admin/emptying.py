@@ -1,11 +1,16 @@
-"""Plans the deletion of a topic's records, for ``ottla topic empty`` and the console."""
+"""Empties and deletes topics for the commands and the console, after these have shown a preview.
+
+Each change names the id of the previewed topic, so it never affects a new topic of the same name.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
+from uuid import UUID
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.client.admin.protection import check_not_protected
 from ottla.config.topic_setting import split_list
@@ -13,6 +18,7 @@ from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
+from ottla.model.topic_names import replaced_topic_error
 
 RETENTION_SETTINGS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 
@@ -23,6 +29,7 @@ class Emptying(NamedTuple):
     ends: Mapping[TopicPartition, int]
     """The new log start of each partition that changes."""
     deleted: Count
+    topic_id: UUID
 
 
 async def plan_emptying(admin: Admin, topic: str, *, before_ms: int | None = None) -> Emptying:
@@ -31,7 +38,8 @@ async def plan_emptying(admin: Admin, topic: str, *, before_ms: int | None = Non
     Raises :exc:`PolicyViolationError` for a topic that is protected or only compacted, and the
     error of an unavailable partition.
     """
-    logs = Logs(admin, await admin.describe_topics([topic]), retry_s=CHANGE_RETRY_S)
+    (described,) = await admin.describe_topics([topic])
+    logs = Logs(admin, [described], retry_s=CHANGE_RETRY_S)
     await check_not_protected(admin, topic, "emptied")
     if not allows_emptying(await cleanup_policy(admin, topic)):
         raise PolicyViolationError(
@@ -44,7 +52,31 @@ async def plan_emptying(admin: Admin, topic: str, *, before_ms: int | None = Non
         ranges = {each: range(ranges[each].start, end) for each, end in ends.items()}
     count = total_of((await logs.count(ranges)).values())
     logs.check()
-    return Emptying({each: offsets.stop for each, offsets in ranges.items() if offsets}, count)
+    ends = {each: offsets.stop for each, offsets in ranges.items() if offsets}
+    return Emptying(ends, count, described.topic_id)
+
+
+async def check_same_topic(admin: Admin, topic: str, topic_id: UUID) -> None:
+    """Raise if the topic with this id has been deleted, whether or not another has its name."""
+    (described,) = await admin.describe_topics([topic])
+    if described.topic_id != topic_id:
+        raise replaced_topic_error(topic)
+
+
+async def empty_previewed(
+    admin: Admin, topic: str, topic_id: UUID, ends: Mapping[TopicPartition, int]
+) -> None:
+    """Delete the records before ``ends``, after cancelling the tasks among them."""
+    await check_same_topic(admin, topic, topic_id)
+    await cancel_before_deletion(admin, topic, ends)
+    await admin.delete_records(ends, topic_ids={topic: topic_id})
+
+
+async def delete_previewed(admin: Admin, topic: str, topic_id: UUID) -> None:
+    """Delete a topic, after cancelling its tasks."""
+    await check_same_topic(admin, topic, topic_id)
+    await cancel_before_deletion(admin, topic)
+    await admin.delete_topics([topic], topic_ids={topic: topic_id})
 
 
 def allows_emptying(policy: str) -> bool:

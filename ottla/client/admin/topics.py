@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from ottla.client.addresses import Address
 from ottla.client.admin import convert as admin_convert
@@ -28,6 +29,7 @@ from ottla.model.administration import (
 from ottla.model.errors import (
     InvalidPartitionsError,
     TopicAlreadyExistsError,
+    UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
@@ -86,8 +88,13 @@ class TopicAdmin(SessionOwner):
 
         return await self._usable().call_each(list(topics), lambda topic: topic.name, attempt)
 
-    async def delete_topics(self, names: Iterable[str]) -> None:
+    async def delete_topics(
+        self, names: Iterable[str], *, topic_ids: Mapping[str, UUID] | None = None
+    ) -> None:
         """Delete topics with all their records.
+
+        A topic in ``topic_ids`` is deleted only if it has that id; otherwise the error is
+        UnknownTopicIdError.
 
         Errors: UnknownTopicOrPartitionError, PolicyViolationError for a protected topic,
         TopicDeletionDisabledError.
@@ -97,12 +104,15 @@ class TopicAdmin(SessionOwner):
         async def attempt(wanted: Sequence[str]) -> Answers[None]:
             response = await self._usable().call_any(
                 lambda broker: broker.topics.DeleteTopics,
-                topics_pb2.DeleteTopicsRequest(names=wanted),
+                topics_pb2.DeleteTopicsRequest(names=wanted, topic_ids=_as_bytes(topic_ids)),
                 failed=doubt.failed,
             )
             return {
                 answer.name: doubt.unless_deleted(
-                    error_from_message(answer.error), UnknownTopicOrPartitionError
+                    error_from_message(answer.error),
+                    UnknownTopicIdError
+                    if answer.name in (topic_ids or ())
+                    else UnknownTopicOrPartitionError,
                 )
                 if answer.error.code
                 else None
@@ -280,9 +290,14 @@ class TopicAdmin(SessionOwner):
         return {each: None if at.offset < 0 else at.timestamp_ms for each, at in found.items()}
 
     async def delete_records(
-        self, before_offsets: Mapping[TopicPartition, int]
+        self,
+        before_offsets: Mapping[TopicPartition, int],
+        *,
+        topic_ids: Mapping[str, UUID] | None = None,
     ) -> dict[TopicPartition, int]:
         """Delete the records before an offset (-1: all committed); return the log start offsets.
+
+        A topic in ``topic_ids`` must have that id; otherwise the error is UnknownTopicIdError.
 
         Errors: OffsetOutOfRangeError above the high watermark, PolicyViolationError on compacted
         or protected topics, UnknownTopicOrPartitionError.
@@ -294,7 +309,7 @@ class TopicAdmin(SessionOwner):
         async def delete(
             address: Address, partitions: Sequence[TopicPartition]
         ) -> Sequence[log_pb2.DeleteRecordsResponse.Partition]:
-            request = log_pb2.DeleteRecordsRequest()
+            request = log_pb2.DeleteRecordsRequest(topic_ids=_as_bytes(topic_ids))
             for each in partitions:
                 request.partitions.add(
                     topic=each.topic, partition=each.partition, before_offset=before_offsets[each]
@@ -310,6 +325,10 @@ class TopicAdmin(SessionOwner):
             }
 
         return dict(await session.call_each(list(before_offsets), str, attempt))
+
+
+def _as_bytes(topic_ids: Mapping[str, UUID] | None) -> dict[str, bytes]:
+    return {name: topic_id.bytes for name, topic_id in (topic_ids or {}).items()}
 
 
 def _describe_configs(

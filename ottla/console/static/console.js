@@ -47,8 +47,8 @@ showZone();
 // A time typed without a zone means the zone in which times are shown, not the broker's.
 document.addEventListener("submit", ({ target }) => {
   for (const input of target.querySelectorAll("[data-time]")) {
-    const typed = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::[\d.]+)?))?$/.exec(input.value.trim());
-    const text = typed && `${typed[1]}T${typed[2] ?? "00:00"}`;
+    const typed = /^(\d{4}-\d\d-\d\d)(?:[T ](\d?\d)(:\d\d(?::[\d.]+)?))?$/.exec(input.value.trim());
+    const text = typed && `${typed[1]}T${(typed[2] ?? "").padStart(2, "0")}${typed[3] ?? ":00"}`;
     if (text && !Number.isNaN(Date.parse(text))) input.value = text + offsetOf(new Date(text)).text;
   }
 });
@@ -79,6 +79,20 @@ if (here.origin === location.origin && ("posted" in document.body.dataset || her
 // On a page that Back has restored, a click is a new request, not the second half of a double click.
 addEventListener("pageshow", ({ persisted }) => {
   if (persisted) for (const token of document.getElementsByName("once")) token.value += "+";
+});
+
+// Replaces the password that the browser keeps (see login.py), and then follows the link.
+document.addEventListener("click", (event) => {
+  const link = event.target.closest("[data-log-out]");
+  if (!link) return;
+  event.preventDefault();
+  const request = new XMLHttpRequest();
+  request.open("POST", new URL("logout", document.querySelector(".brand").href), true, "logged-out", "logged-out");
+  request.addEventListener("loadend", () => {
+    if (request.status === 204) location.replace(link.href);
+    else alert("The broker did not confirm the logout. Close the browser to log out.");
+  });
+  request.send();
 });
 
 let pointer = null;
@@ -131,7 +145,15 @@ const whyPaused = (part) => {
   return part.querySelector(":active, .wide:focus") ? "the list is in use" : "";
 };
 
+// The reasons why a list is incomplete are refreshed with it.
+const withGaps = (page, id) => {
+  const part = page.getElementById(id);
+  part.prepend(page.getElementById("gaps"));
+  return part;
+};
+
 const keepCurrent = async (part) => {
+  withGaps(document, part.id);
   const notice = document.getElementById("stale");
   for (let loadedAt = new Date(); ;) {
     await pause(Number(part.dataset.refresh));
@@ -140,7 +162,7 @@ const keepCurrent = async (part) => {
     try {
       const page = paused ? null : await load(location.href, part.id);
       paused ||= whyPaused(part);
-      if (!paused && !replace(part, page.getElementById(part.id))) paused = "the pointer is on a row that would move";
+      if (!paused && !replace(part, withGaps(page, part.id))) paused = "the pointer is on a row that would move";
     } catch (error) {
       failure = error.message;
     }

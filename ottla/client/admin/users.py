@@ -1,0 +1,89 @@
+"""Adds and removes users, for the commands and the console.
+
+A removed user's allow rules go with it, or the next user of that name would inherit them. Rules
+whose removal would allow more are kept: those that deny, and all where a resource without a rule is
+open to everybody.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import session_of
+from ottla.model.acls import EVERY, Acl, AclFilter, Permission
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import (
+    ClusterAuthorizationError,
+    InvalidRequestError,
+    ResourceNotFoundError,
+    SecurityDisabledError,
+)
+from ottla.model.unmatchable import new_user_problem
+from ottla.model.wording import counted
+
+_OPEN_BY_DEFAULT: Final = "allow.everyone.if.no.acl.found"
+
+
+class Removal(NamedTuple):
+    """What happens to the rules of a user who is removed."""
+
+    user: str
+    removed: Sequence[Acl]
+    kept: Sequence[Acl]
+    """Removing them could allow more than before."""
+
+
+async def save_user(admin: Admin, user: str, password: str) -> str:
+    """Add a user or change its password, and return a sentence that says which it was."""
+    if user in await admin.list_users():
+        await admin.set_password(user, password)
+        return f"user {user} has a new password"
+    if problem := new_user_problem(user):
+        raise InvalidRequestError(problem)
+    rules = await _rules_of(admin, user)
+    await admin.set_password(user, password)
+    existing = f", and has the {counted(len(rules), 'existing rule')} for that name"
+    return f"user {user} was added{existing if rules else ''}"
+
+
+async def plan_removal(admin: Admin, user: str) -> Removal:
+    """Return what :func:`remove_user` would do; raises if the user is unknown, or is the caller."""
+    if user not in await admin.list_users():
+        raise ResourceNotFoundError(f"there is no user {user!r} with a password; check the name")
+    if user == session_of(admin).settings.username:
+        raise InvalidRequestError(
+            f"you are logged in as {user}, and would lock yourself out; log in as another "
+            "administrator to remove this user"
+        )
+    rules = await _rules_of(admin, user)
+    allowing = [each for each in rules if each.permission is Permission.ALLOW]
+    removed = allowing if allowing and await _is_closed_by_default(admin) else []
+    return Removal(user, removed, [each for each in rules if each not in removed])
+
+
+async def remove_user(admin: Admin, plan: Removal) -> None:
+    """Remove the rules first, so that a removal that has failed can be repeated."""
+    for rule in plan.removed:
+        await admin.delete_acls(AclFilter(*rule))
+    await admin.delete_user(plan.user)
+
+
+async def _rules_of(admin: Admin, user: str) -> list[Acl]:
+    if user in {EVERY, "ANONYMOUS"}:  # Such rules are for other clients, too.
+        return []
+    try:
+        return await admin.list_acls(AclFilter(principal=f"User:{user}"))
+    except SecurityDisabledError:
+        return []
+
+
+async def _is_closed_by_default(admin: Admin) -> bool:
+    """Return whether a resource without a rule is closed; false if the caller may not see that."""
+    broker = ConfigResource.broker((await admin.describe_broker(with_partitions=False)).broker_id)
+    try:
+        (entry,) = (await admin.describe_configs([broker], keys=[_OPEN_BY_DEFAULT]))[broker]
+    except ClusterAuthorizationError:
+        return False
+    return entry.value.lower() == "false"
