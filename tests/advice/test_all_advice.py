@@ -33,7 +33,6 @@ MENTIONS = {
     ("cli/main.py", "up"),  # which it removes from the errors on a server
     ("cli/server/local_cluster_plan.py", "up"),
     ("cli/server/secure.py", "up"),
-    ("console/download.py", "sql"),
     ("controller/features.py", "cluster finish-upgrade"),
     ("security/certificates.py", "certs create"),
     ("security/expiry.py", "certs create"),
