@@ -91,7 +91,7 @@ def test_description_names_what_takes_part(connection, producer, capsys):
 
 
 def test_aborted_transaction_fences_its_producer(connection, producer, served, capsys):
-    work.abort(connection, ["bank"], as_json=False)
+    work.abort(connection, ["bank"], yes=True, as_json=False)
 
     assert "bank" in capsys.readouterr().out
     assert served.do(lambda cluster: cluster.topics["web"][0].open_transactions) == {}

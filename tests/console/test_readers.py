@@ -318,6 +318,17 @@ async def test_queue_without_its_topic_is_not_healthy(site):
     ]
 
 
+async def test_queue_that_the_user_may_not_count_is_not_empty(site):
+    name = await new_queue(site, f"{GROUP}-jobs", b"a")
+    await site.admin.run_jobs_now(name, [f"{name}:0:0"])  # creates the group
+    await site.set_rules(rule("describe group"))
+
+    _, page = await site.visit("GET", f"/queues/{name}", {})
+
+    assert "The jobs cannot be counted." in page
+    assert "You may not describe the settings" in page
+
+
 async def test_abort_spares_the_next_transaction_of_the_producer(site):
     topic = await site.topic()
     async with open_transaction(site, topic) as producer:

@@ -105,7 +105,7 @@ def lag(names: Sequence[str], *, as_json: bool, connection: Connection) -> None:
     multiple=True,
     metavar="TOPIC[:P,P-P]",
     help="Reset only this topic, or these partitions of it; can be repeated.  [default: every "
-    "partition with a committed offset]",
+    "partition of the group's topics]",
 )
 @click.option("--to-earliest", is_flag=True, help="Reset to the earliest record.")
 @click.option("--to-latest", is_flag=True, help="Reset to the end of the log.")

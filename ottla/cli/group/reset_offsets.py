@@ -11,6 +11,7 @@ from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
+from ottla.cli.unchanged import outdated
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.resets import ResetPlan, Target, plan_reset
 from ottla.client.admin.session import session_of
@@ -85,10 +86,7 @@ def reset(
 def check_current(shown: ResetPlan, current: ResetPlan) -> None:
     """Raise :exc:`CommandError` if the offsets or topics have changed since a plan was shown."""
     if shown.basis != current.basis:
-        raise CommandError(
-            "nothing was changed: the offsets or topics are no longer those that were shown; run "
-            "the command again"
-        )
+        raise outdated("the offsets or topics")
 
 
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:

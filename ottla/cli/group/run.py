@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import asdict
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
@@ -13,6 +13,7 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.cli.unchanged import unchanged
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.lags import COORDINATOR_TIMEOUT_S, GroupLag, lags_of_groups
@@ -101,10 +102,25 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes
                 await admin.delete_group(name)
                 print(f"deleted group {name}")
 
-    stakes = with_admin(connection, check)
-    question = f"Delete {plural(len(stakes), 'group')} {named(list(stakes))}?"
-    confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
+    with _same_offsets(connection, names, yes=yes):
+        stakes = with_admin(connection, check)
+        question = f"Delete {plural(len(stakes), 'group')} {named(list(stakes))}?"
+        confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
     with_admin(connection, call)
+
+
+def _same_offsets(
+    connection: Connection, names: Sequence[str], topics: Sequence[str] = (), *, yes: bool
+) -> AbstractContextManager[None]:
+    async def read(admin: Admin) -> object:
+        return {
+            (name, partition): offset
+            for name in names
+            for partition, offset in (await admin.group_offsets(name)).items()
+            if not topics or partition.topic in topics
+        }
+
+    return unchanged(connection, "the committed offsets", read, yes=yes)
 
 
 @contextmanager
@@ -135,10 +151,10 @@ def delete_offsets(connection: Connection, name: str, topics: Sequence[str], *, 
     committed: dict[str, list[TopicPartition]] = defaultdict(list)
 
     async def check(admin: Admin) -> list[str]:
-        await admin.describe_group(name)  # fails if the group does not exist
+        read = (await admin.describe_group(name)).topics  # fails if the group does not exist
         for partition in await admin.group_offsets(name):
             committed[partition.topic].append(partition)
-        if missing := [topic for topic in topics if topic not in committed]:
+        if missing := [topic for topic in topics if topic not in (*committed, *read)]:
             raise CommandError(
                 f"group {name} has no committed offsets for topic {missing[0]} (nothing was "
                 f"deleted); its topics are: {', '.join(sorted(committed)) or 'none'}"
@@ -147,10 +163,13 @@ def delete_offsets(connection: Connection, name: str, topics: Sequence[str], *, 
 
     async def call(admin: Admin) -> None:
         for topic in dict.fromkeys(topics):
-            await _delete_offsets_of_topic(admin, name, committed[topic])
+            await _delete_offsets_of_topic(
+                admin, name, committed[topic] or [TopicPartition(topic, 0)]
+            )
             print(f"deleted {counted(len(committed[topic]), 'offset')} of group {name} for {topic}")
 
-    confirm_stakes(with_admin(connection, check), "Delete these offsets?", yes=yes)
+    with _same_offsets(connection, [name], topics, yes=yes):
+        confirm_stakes(with_admin(connection, check), "Delete these offsets?", yes=yes)
     with_admin(connection, call)
 
 

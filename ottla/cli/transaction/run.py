@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Final
 
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.confirmation import confirm_stakes
@@ -13,11 +12,14 @@ from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.stakes.deletions import of_aborting
-from ottla.client.admin.transactions import TransactionDescription, TransactionListing
+from ottla.client.admin.transactions import (
+    OPEN_STATES,
+    TransactionDescription,
+    TransactionListing,
+    abort_described,
+)
 from ottla.model.errors import TransactionalIdNotFoundError
 from ottla.model.wording import duration
-
-OPEN_STATES: Final = ("Ongoing", "PrepareCommit", "PrepareAbort")
 
 Row = tuple[TransactionListing, TransactionDescription | None]
 """With its description, if a transaction is open."""
@@ -79,18 +81,19 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
 
 
 def abort(connection: Connection, names: Sequence[str], *, yes: bool, as_json: bool) -> None:
-    """Abort transactions; those before one that cannot be aborted stay aborted."""
+    """Abort the transactions shown; those before one that cannot be aborted stay aborted."""
 
-    async def check(admin: Admin) -> list[str]:
-        return [each for name in names for each in await of_aborting(admin, name)]
+    async def check(admin: Admin) -> list[TransactionDescription]:
+        return [await admin.describe_transaction(name) for name in dict.fromkeys(names)]
 
     async def call(admin: Admin) -> None:
-        for name in names:
-            await admin.abort_transaction(name)
+        for each in shown:
+            await abort_described(admin, each)
             if not as_json:
-                print(f"aborted the open transaction of {name}, if it had one")
+                print(f"aborted the open transaction of {each.transactional_id}")
 
-    confirm_stakes(with_admin(connection, check), "Abort?", yes=yes)
+    shown = with_admin(connection, check)
+    confirm_stakes([stake for each in shown for stake in of_aborting(each)], "Abort?", yes=yes)
     with_admin(connection, call)
     if as_json:
         print_json([{"transactional_id": name, "aborted": True} for name in names])

@@ -221,7 +221,9 @@ async def _measure(
                 is_exact=count.is_exact,
                 oldest_ms=count.first_timestamp_ms,
                 oldest_offset=count.first_offset,
-                is_blocked=count.first_offset == stable.get(row.topic_partition, -1),
+                is_blocked=row.next_offset
+                <= stable.get(row.topic_partition, -1)
+                <= (count.first_offset or 0),
             )
             for row in rows
         ],

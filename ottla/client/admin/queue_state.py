@@ -35,7 +35,13 @@ from ottla.client.admin.share_groups import (
     describe_delivery,
     start_offsets,
 )
-from ottla.client.admin.transactions import TransactionAdmin, blocking_text, find_blocking
+from ottla.client.admin.transactions import (
+    TransactionAdmin,
+    TransactionDescription,
+    blocking_text,
+    find_blocking,
+    open_in,
+)
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,
@@ -48,6 +54,7 @@ from ottla.model.errors import (
     GroupAuthorizationError,
     GroupIdNotFoundError,
     InvalidRequestError,
+    InvalidTopicError,
     NonEmptyGroupError,
     OttlaError,
     RequestTimedOutError,
@@ -211,11 +218,14 @@ async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
         except OttlaError as error:
             why_not = str(error)
     queue = QueueDescription(name, members, partitions, configs, ids, why_not, scheduled)
-    if name in topics and name not in queue.topics:
+    may_be_hidden = not configs and not partitions
+    if name not in queue.topics and (name in topics or may_be_hidden):
         try:
             await admin.describe_topics([name])
-        except UnknownTopicOrPartitionError:
-            return replace(queue, topic_error=f"topic {name} does not exist", is_topic_deleted=True)
+        except (UnknownTopicOrPartitionError, InvalidTopicError):
+            if name in topics:
+                why = f"topic {name} does not exist"
+                return replace(queue, topic_error=why, is_topic_deleted=True)
         except OttlaError as error:
             return replace(queue, topic_error=str(error))
     return queue
@@ -309,9 +319,13 @@ def purge_summary(queue: QueueDescription) -> str:
 
 async def blocked_summary(admin: TransactionAdmin, queue: QueueDescription) -> str:
     """Return what a queue's blocked jobs wait for; empty if it has none."""
-    if not queue.blocked:
-        return ""
-    what = blocking_text(await find_blocking(admin, queue.blocked_partitions))
+    blocking = await find_blocking(admin, queue.blocked_partitions)
+    return blocked_text(queue, blocking) if queue.blocked else ""
+
+
+def blocked_text(queue: QueueDescription, transactions: Iterable[TransactionDescription]) -> str:
+    """Return how many jobs of a queue are blocked, and by which of these transactions."""
+    what = blocking_text(open_in(transactions, queue.blocked_partitions))
     verb = plural(queue.blocked, "is", "are")
     return f"{counted(queue.blocked, 'job')} of queue {queue.name} {verb} blocked by {what}"
 

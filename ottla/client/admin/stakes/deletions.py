@@ -15,6 +15,7 @@ from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_readers import other_readers
 from ottla.client.admin.queue_state import check_no_members, own_topics, scheduled_count
 from ottla.client.admin.stakes.group_settings import has_jobs, jobs_of
+from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import TopicDescription
 from ottla.model.errors import TopicAuthorizationError
 from ottla.model.wording import counted, named, plural
@@ -48,16 +49,13 @@ async def of_deleting_offsets(
     admin: Admin, group: str, topics: Collection[str] | None = None
 ) -> list[str]:
     """Return the stakes of deleting a consumer group's offsets, by default all of them."""
-    partitions = [
-        each
-        for each in (await lag_of_group(admin, group)).partitions
-        if each.committed is not None and (topics is None or each.topic_partition.topic in topics)
-    ]
-    if not partitions:
+    lag = await lag_of_group(admin, group)
+    selected = [it for it in lag.partitions if topics is None or it.topic_partition.topic in topics]
+    if not (partitions := [each for each in selected if each.committed is not None]):
         return []
     names = sorted({each.topic_partition.topic for each in partitions})
-    is_known = all(each.error is None for each in partitions)
-    unread = sum(each.records or 0 for each in partitions)
+    is_known = all(each.error is None for each in selected)
+    unread = sum(each.records or 0 for each in selected)
     stake = (
         f"group {group} loses {counted(len(partitions), 'committed offset')} in "
         f"{plural(len(names), 'topic')} {named(names)}, with {'' if is_known else 'at least '}"
@@ -115,9 +113,9 @@ async def of_cancelling(admin: Admin, queue: str, ids: Sequence[str]) -> list[st
     return [f"{counted(len(waiting), 'job')} of queue {queue} will never run: {named(waiting)}"]
 
 
-async def of_aborting(admin: Admin, transactional_id: str) -> list[str]:
+def of_aborting(transaction: TransactionDescription) -> list[str]:
     """Return the stakes of aborting the transaction of an id, which may have none."""
-    transaction = await admin.describe_transaction(transactional_id)
+    transactional_id = transaction.transactional_id
     if transaction.state != "Ongoing":
         return []
     partitions = transaction.partitions

@@ -160,6 +160,7 @@ async def test_description_and_metrics_count_each_state(sharing):
         archiving_error=described.archiving_error,
         dead=3,
         oldest_timestamp_ms=START_MS - 5_000,
+        end_offset=10,
     )
     assert (sample.records, sample.oldest_age_seconds, sample.dead_records) == (counts, 5, 3)
     assert list(sample.acknowledged.values()) == [0, 1, 2, 3, 0, 1]
@@ -177,7 +178,9 @@ async def test_returned_jobs_count_as_waiting_and_a_reset_is_shown_at_once(shari
 
     sharing.store.only.reset(next(sharing.store.epochs), 10, 0)
 
-    assert await sharing.described() == DeliveryDescription(start_offset=10, waiting=0)
+    assert await sharing.described() == DeliveryDescription(
+        start_offset=10, waiting=0, end_offset=10
+    )
 
 
 async def test_metrics_leave_out_unread_state_and_long_names_and_count_nothing_before_a_start(
