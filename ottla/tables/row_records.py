@@ -6,7 +6,6 @@ Each row becomes a JSON object. Of the columns that a read adds, ``_key`` is the
 
 from __future__ import annotations
 
-import logging
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
@@ -27,7 +26,6 @@ ROWS_AT_ONCE: Final = 8_192
 
 _UNNAMED_INDEX: Final = re.compile(r"__index_level_\d+__")
 _NOT_WRITTEN: Final = (tabular.HEADERS, tabular.RAW_VALUE, tabular.ERROR)
-_log = logging.getLogger("ottla.values")
 
 
 class Rows(NamedTuple):
@@ -54,7 +52,6 @@ def rows_in(
     timestamp: str | None,
     has_schema: bool,
     nan_as_null: bool,
-    declare_types: bool,
     skipped: Collection[str] = (),
     integers: Collection[str] = (),
 ) -> Iterator[Rows]:
@@ -62,7 +59,7 @@ def rows_in(
 
     In the columns ``integers``, whole floats are written without a fraction.
     """
-    done, warned = 0, set[str]()
+    done = 0
     for whole in batches:
         for start in range(0, whole.num_rows, ROWS_AT_ONCE):
             batch = _with_index(whole.slice(start, ROWS_AT_ONCE), done)
@@ -77,12 +74,11 @@ def rows_in(
             values = json_texts(
                 _with_integers(fields, integers), quotes_nan=has_schema, nan_as_null=nan_as_null
             )
-            for name in sorted(_rounded_integers(fields) - warned):
-                warned.add(name)
-                _log.warning(
-                    "column %r has whole floats of 2**53 or more beside missing values, so pandas "
-                    "may have rounded its integers; load it with the dtype Int64",
-                    name,
+            if rounded := _rounded_integers(fields):
+                raise UnwritableValueError(
+                    f"column {min(rounded)!r} has whole floats of 2**53 or more beside missing "
+                    "values, so pandas may have rounded its integers; load it with the dtype "
+                    "Int64, or convert it to decimals if the values are right"
                 )
             if tabular.DELETED in names:
                 values = pc.if_else(_is_deleted(plain(batch[tabular.DELETED])), None, values)
@@ -93,7 +89,7 @@ def rows_in(
                 if key_name is None
                 else as_bytes(_column(batch, key_name), key_name),
                 None if timestamp is None else _column(batch, timestamp),
-                types_of(fields) if declare_types and not has_schema else None,
+                None if has_schema else types_of(fields),
             )
 
 

@@ -95,7 +95,6 @@ def write(
         nan_as_null: whether to write null for NaN and infinity, which JSON cannot represent.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
         **options: a producer's settings. With ``transactional_id``, all rows are written or none.
-            ``declare_types`` is true by default here.
 
     Raises:
         UnwritableValueError: a row cannot be encoded; nothing was written.
@@ -115,7 +114,6 @@ def write(
         timestamp=timestamp,
         has_schema=values is not None,
         nan_as_null=nan_as_null,
-        declare_types=options.get("declare_types", True),
         integers=integers,
     )
     count, oldest_ms = 0, time.time_ns() // 1_000_000

@@ -1,4 +1,4 @@
-"""``declare_types`` names the types that a value's JSON hides, and changes none of its bytes."""
+"""A producer names the types that a value's JSON hides, and changes none of its bytes."""
 
 import json
 from datetime import UTC, date, datetime
@@ -7,8 +7,9 @@ from decimal import Decimal
 import pydantic
 import pytest
 
-from ottla.client.producer.declaring import with_declared_types
+from ottla.client.producer.declaring import serialized
 from ottla.client.serialization import to_bytes
+from ottla.client.settings import ProducerSettings
 
 
 class Parcel(pydantic.BaseModel):
@@ -19,7 +20,6 @@ class Parcel(pydantic.BaseModel):
 @pytest.mark.parametrize(
     ("value", "declared"),
     [
-        ({"zip": "10115", "n": 1, "none": None}, {}),
         ({"a": {"at": datetime(2026, 1, 1, tzinfo=UTC)}}, {"a": {"at": "timestamptz"}}),
         ({"days": [None, date.min], "mixed": [date.min, "a"]}, {"days": ["date"]}),
         ({"items": [{"x": None}, {"x": Decimal(1)}]}, {"items": [{"x": "decimal"}]}),
@@ -27,12 +27,16 @@ class Parcel(pydantic.BaseModel):
     ],
 )
 def test_header_has_the_hidden_types(value, declared):
-    text, (kept, (name, header)) = with_declared_types(value, {"a": b"b", "ottla.types": b"old"})
+    text, (kept, (name, header)) = serialized(
+        ProducerSettings(), value, {"a": b"b", "ottla.types": b"old"}
+    )
 
     assert (text, kept) == (to_bytes("value", value, None), ("a", b"b"))
-    assert (name, json.loads(header)) == ("ottla.types", declared)
+    assert (name, json.loads(header)) == ("ottla.types", [declared])
 
 
-@pytest.mark.parametrize("value", [None, "{}", b"{}", [Decimal(1)]])
-def test_value_that_is_not_an_object_gets_no_header(value):
-    assert with_declared_types(value, ())[1] == ()
+@pytest.mark.parametrize(
+    "value", [None, "{}", b"{}", [Decimal(1)], {"zip": "10115", "a": [{"n": 1}]}]
+)
+def test_value_without_a_hidden_type_in_a_field_gets_no_header(value):
+    assert serialized(ProducerSettings(), value, ())[1] == ()

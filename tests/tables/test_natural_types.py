@@ -113,6 +113,20 @@ def test_read_applies_the_declared_types(topics):
     assert pl.from_arrow(typed).schema["never"] == pl.Date
 
 
+def test_decimals_of_a_producer_are_read_as_decimals_and_written_back_as_such(topics):
+    topic, copy = topics.new(), topics.new()
+    for price, n in (("9.40", "9"), ("35.60", "10"), ("0.10", "8")):
+        topics.producer.send(topic, {"price": Decimal(price), "n": n})
+    topics.producer.flush()
+
+    tables.write(copy, table := topics.read(topic), **topics.options)
+
+    assert table.to_pandas()["price"].max() == Decimal("35.60")
+    assert topics.sql(f"select sum(price) as s, max(n) as m from {copy}").to_pylist() == [
+        {"s": Decimal("45.10"), "m": "10"}
+    ]
+
+
 def test_partial_header_declares_nothing_about_other_fields(topics):
     header = types_header({"day": "date"}, is_partial=True)
     topic = topics.new([{"day": "2026-01-31", "n": n} for n in ("9", "10")], headers=[header])

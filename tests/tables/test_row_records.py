@@ -3,9 +3,10 @@
 import pyarrow as pa
 import pytest
 
+from ottla.tables import UnwritableValueError
 from ottla.tables.row_records import rows_in
 
-PLAIN = {"key": None, "timestamp": None, "nan_as_null": False, "declare_types": False}
+PLAIN = {"key": None, "timestamp": None, "nan_as_null": False}
 
 
 def values_of(*batches, **options):
@@ -21,18 +22,14 @@ def test_only_whole_floats_of_integer_fields_lose_their_fraction():
     assert values == [b'{"count":5,"weight":5.0,"wrong":5.5,"text":"5"}']
 
 
-@pytest.mark.parametrize(
-    ("column", "warnings"),
-    [
-        ([-(2.0**53), None], 1),
-        ([2.0**53 - 1, None], 0),
-        ([2.0**60, 1.0], 0),
-        ([2.0**60, 0.5, None], 0),
-        ([1e30, None], 0),
-        ([2**60, None], 0),
-    ],
-)
-def test_integers_that_a_gap_may_have_rounded_get_one_warning(caplog, column, warnings):
-    values_of({"id": column}, {"id": column})
+def test_integers_that_a_gap_may_have_rounded_are_rejected():
+    with pytest.raises(UnwritableValueError, match="column 'id' has whole floats"):
+        values_of({"id": [-(2.0**53), None]})
 
-    assert caplog.text.count("column 'id' has whole floats") == warnings
+
+@pytest.mark.parametrize(
+    "column",
+    [[2.0**53 - 1, None], [2.0**60, 1.0], [2.0**60, 0.5, None], [1e30, None], [2**60, None]],
+)
+def test_other_large_numbers_are_written(column):
+    assert len(values_of({"id": column})) == len(column)

@@ -247,7 +247,7 @@ async def test_whole_numpy_value_has_the_schema_of_pythons(schema):
 
 
 def test_pandas_values_declare_their_types_and_are_not_modified():
-    settings, spans = ProducerSettings(declare_types=True), np.array([10**9], "m8[ns]")
+    settings, spans = ProducerSettings(), np.array([10**9], "m8[ns]")
     given = {"at": pd.Timestamp(MOMENT), np.int8(1): 2, "spans": spans}
     plain = {"at": MOMENT, 1: 2, "spans": [timedelta(seconds=1)]}
 

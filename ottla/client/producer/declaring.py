@@ -1,4 +1,6 @@
-"""Adds the header of :mod:`ottla.record.declared_types` to JSON, for ``declare_types``.
+"""Adds the header of :mod:`ottla.record.declared_types` to JSON that has lost a type.
+
+The header is partial, because a string in a program may hold a number too.
 
 Types come from each value, because an annotation does not say whether a time has a zone. A field
 that a class serializes in its own way is not declared.
@@ -8,53 +10,64 @@ from __future__ import annotations
 
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from types import NoneType
 from typing import Final
 from uuid import UUID
 
 import msgspec
 
-from ottla.client.serialization import GivenHeaders, checked_headers, protobuf_class, to_bytes
+from ottla.client.serialization import GivenHeaders, checked_headers, to_bytes
 from ottla.client.settings import ProducerSettings
 from ottla.record.declared_types import TYPES_HEADER, Declared, types_header
-from ottla.schemas.codec.json_values import write_json
 from ottla.schemas.codec.numpy_values import without_numpy
+from ottla.schemas.codec.shapes import to_plain
 
 _NAMES: Final = {Decimal: "decimal", date: "date", UUID: "uuid", bytes: "blob", bytearray: "blob"}
+_SHOWN_BY_JSON: Final = frozenset({str, int, float, bool, NoneType})
+_UNCONVERTED: Final = (bytes, str, NoneType, bytearray, memoryview)
 
 
 def serialized(
     settings: ProducerSettings, value: object, headers: GivenHeaders
 ) -> tuple[bytes | None, GivenHeaders]:
     """Return the bytes of a value, and the headers of its record."""
-    if settings.declare_types and settings.value_serializer is None:
-        value, headers = with_declared_types(value, headers)
-    return to_bytes("value", value, settings.value_serializer), headers
-
-
-def with_declared_types(value: object, headers: GivenHeaders) -> tuple[object, GivenHeaders]:
-    """Return a value that becomes a JSON object as bytes, with the header; others unchanged."""
-    from ottla.schemas.codec.shapes import to_plain  # noqa: PLC0415 -- slow to import
-
-    if isinstance(value, bytes | bytearray | memoryview | str | None) or protobuf_class(
-        type(value)
-    ):
-        return value, headers
-    try:
-        text: bytes | None = write_json(value)
-    except Exception:  # noqa: BLE001 -- to_bytes reports it
-        text = to_bytes("value", value, None)
-        value = without_numpy(value)
-    assert text is not None
-    fields = _declared(to_plain(value), msgspec.json.decode(text)) if text[:1] == b"{" else None
-    if not isinstance(fields, dict):
+    text = to_bytes("value", value, settings.value_serializer)
+    if isinstance(value, _UNCONVERTED) or settings.value_serializer is not None:
         return text, headers
-    others = [each for each in checked_headers(headers or ()) if each[0] != TYPES_HEADER]
-    return text, [*others, types_header(fields)]
+    assert text is not None
+    if text[:1] != b"{" or not (fields := _lost_types(value, text)):
+        return text, headers
+    others = (
+        [each for each in checked_headers(headers) if each[0] != TYPES_HEADER] if headers else []
+    )
+    return text, [*others, types_header(fields, is_partial=True)]
+
+
+def _lost_types(value: object, text: bytes) -> dict[str, Declared]:
+    if type(value) is dict and _SHOWN_BY_JSON.issuperset(map(type, value.values())):
+        return {}
+    try:
+        plain = to_plain(value)
+    except TypeError:
+        plain = to_plain(without_numpy(value))
+    if not _has_hidden_type(plain):
+        return {}
+    fields = _declared(plain, msgspec.json.decode(text))
+    return fields if isinstance(fields, dict) else {}
+
+
+def _has_hidden_type(plain: object) -> bool:
+    """A quick test, which spares most values the comparison with their JSON."""
+    if not isinstance(plain, (dict, list, tuple)):
+        return type(plain) not in _SHOWN_BY_JSON
+    items = plain.values() if isinstance(plain, dict) else plain
+    return not _SHOWN_BY_JSON.issuperset(map(type, items)) and any(map(_has_hidden_type, items))
 
 
 def _declared(value: object, written: object) -> Declared | None:
     if isinstance(value, dict) and isinstance(written, dict):
-        return {n: kind for n, each in value.items() if (kind := _declared(each, written.get(n)))}
+        hidden = (pair for pair in value.items() if type(pair[1]) not in _SHOWN_BY_JSON)
+        return {n: kind for n, each in hidden if (kind := _declared(each, written.get(n)))}
     if isinstance(value, list | tuple) and isinstance(written, list):
         items = [_declared(*pair) for pair in zip(value, written, strict=False) if pair[1]]
         item = _common(items)
