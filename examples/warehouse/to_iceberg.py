@@ -54,10 +54,13 @@ def append_new(topic: str, bootstrap: str, rows_max: int = ROWS_MAX) -> None:
             limit=rows_max,
             bootstrap_servers=bootstrap,
         )
-        if len(rows):
+        position = tables.position_of(rows)
+        if position != table.properties.get(POSITION):
             with table.transaction() as transaction:
-                transaction.append(rows.rename_columns(SCHEMA.names).cast(SCHEMA))
-                transaction.set_properties({POSITION: tables.position_of(rows)})
+                if len(rows):
+                    transaction.append(rows.rename_columns(SCHEMA.names).cast(SCHEMA))
+                transaction.set_properties({POSITION: position})
+        if len(rows):
             print(f"{len(rows)} rows", flush=True)
         if len(rows) < rows_max:
             return

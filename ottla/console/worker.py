@@ -15,7 +15,8 @@ from msgspec import Struct
 
 from ottla.console.text import Shown, shown_as
 from ottla.model.limits import MIB
-from ottla.schemas.codec.conversion import Converted, JsonConverter
+from ottla.schemas.codec.conversion import Converted, Encoded, JsonConverter, encoded
+from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.difference import Line, differences, readable_lines
 from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
 from ottla.schemas.worker import serve
@@ -43,6 +44,12 @@ class _Convert(Struct, tag=True):
     bodies: Sequence[bytes]
 
 
+class _Encode(Struct, tag=True):
+    schema: ResolvedSchema
+    text: bytes
+    is_key: bool
+
+
 class _Show(Struct, tag=True):
     form: str
     data: bytes
@@ -58,7 +65,7 @@ class _ShowChanges(Struct, tag=True):
     new: Schema
 
 
-_Request = _Convert | _Show | _ShowSchema | _ShowChanges
+_Request = _Convert | _Encode | _Show | _ShowSchema | _ShowChanges
 
 
 class ConsoleWorker(WorkerProcess):
@@ -69,6 +76,10 @@ class ConsoleWorker(WorkerProcess):
     async def convert(self, schema: ResolvedSchema, bodies: Sequence[bytes]) -> list[Converted]:
         """See :meth:`JsonConverter.convert`."""
         return await self.call(_Convert(schema, bodies), list[Converted])
+
+    async def encode(self, schema: ResolvedSchema, text: bytes, *, is_key: bool) -> Encoded:
+        """See :func:`encoded`."""
+        return await self.call(_Encode(schema, text, is_key), Encoded)
 
     async def shown(self, form: str, data: bytes, characters_max: int) -> Shown:
         """See :func:`shown_as`."""
@@ -87,6 +98,8 @@ def _respond(converter: JsonConverter, request: _Request) -> object:
     match request:
         case _Convert(schema, bodies):
             return converter.convert(schema, bodies)
+        case _Encode(schema, text, is_key):
+            return encoded(codec_for(schema), text, is_key=is_key)
         case _Show(form, data, characters_max):
             return shown_as(form, data, characters_max=characters_max)
         case _ShowSchema(schema):

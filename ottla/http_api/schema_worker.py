@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
@@ -17,8 +16,15 @@ from msgspec import Struct
 from ottla.model.limits import MIB
 from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.schemas.cache import SchemaCache
-from ottla.schemas.codec.base import Codec, SchemaMismatchError
-from ottla.schemas.codec.conversion import TURN_BYTES, TURN_S, Converted, JsonConverter
+from ottla.schemas.codec.base import Codec
+from ottla.schemas.codec.conversion import (
+    TURN_BYTES,
+    TURN_S,
+    Converted,
+    Encoded,
+    JsonConverter,
+    encoded,
+)
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.model import ResolvedSchema
 from ottla.schemas.worker import serve
@@ -28,13 +34,6 @@ T = TypeVar("T")
 
 CONVERTED_BYTES_MAX: Final = 8 * MIB
 """One key or value, as JSON or encoded. Decoding has this budget too: about 100,000 values."""
-
-
-class Encoded(Struct, array_like=True, gc=False):
-    """The body of a frame, or why the JSON has none."""
-
-    body: bytes | None
-    problem: str = ""
 
 
 class _Decode(Struct, tag=True):
@@ -71,16 +70,10 @@ class SchemaWorker(WorkerProcess):
 
 
 def _encode(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:
-    try:
-        body = codec.from_json(text)
-    except SchemaMismatchError as error:
-        if is_key:  # A string needs no quotes here.
-            with suppress(SchemaMismatchError, UnicodeDecodeError):
-                return Encoded(codec.encode(text.decode()))
-        return Encoded(None, str(error))
-    if len(body) > CONVERTED_BYTES_MAX:
+    found = encoded(codec, text, is_key=is_key)
+    if len(found.body or b"") > CONVERTED_BYTES_MAX:
         return Encoded(None, f"the encoded data would exceed {CONVERTED_BYTES_MAX} bytes")
-    return Encoded(body)
+    return found
 
 
 def _respond(
@@ -94,9 +87,9 @@ def _respond(
         codecs.put_for(request.schema, key, codec)
     results, size_bytes, deadline_s = [], 0, time.monotonic() + TURN_S
     for text in request.texts:
-        results.append(encoded := _encode(codec, text, is_key=request.is_key))
-        size_bytes += len(encoded.body or b"")
-        if encoded.body is None or size_bytes > TURN_BYTES or time.monotonic() > deadline_s:
+        results.append(one := _encode(codec, text, is_key=request.is_key))
+        size_bytes += len(one.body or b"")
+        if one.body is None or size_bytes > TURN_BYTES or time.monotonic() > deadline_s:
             break
     return results
 

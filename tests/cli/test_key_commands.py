@@ -135,9 +135,11 @@ def test_schemas_encode_and_decode_alike_here_and_over_http(key, cluster, tmp_pa
     assert key("get", "ann", "--key-schema") == b'{"age":31}\n'
     assert key("get", "ann", "--key-schema", "--raw").startswith(b"\0")
     assert http("GET", "ann/history")["records"][0]["value_decoded"] == {"age": 30}
-    key("get", "ann", status=3)
+    key("put", "ann", '{"age": 32}')
+    assert (key("get", "ann"), http("GET", "ann")) == (b'{"age":32}\n', {"age": 32})
+    key("get", "ann", "--no-key-schema", status=3)
     assert b"--key-schema" in key.errors
-    key("put", "ann", "\0\0\0\7\7", "--key-schema")
+    key("put", "ann", "\0\0\0\7\7")
     with pytest.raises(HTTPError, match="406") as undecodable:
         http("GET", "ann")
     undecodable.value.close()

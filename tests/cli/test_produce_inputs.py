@@ -78,12 +78,16 @@ async def test_spaces_are_data_unless_the_header_is_padded(read):
     assert await read("a,b\nk , y \n", key_field="a") == [(b"k", b'{"a": "k ", "b": " y "}')]
 
 
-def test_last_row_that_looks_like_a_total_is_pointed_out():
-    parser = InputFormat().parser("a.csv")
-    parser.records([b"item,price", b"tea,3", b"Total,3"])
-    parser.end()
+def test_last_row_that_looks_like_a_total_fails_unless_it_is_skipped_or_sent():
+    lines = [b"item,price", b"Total,1", b"tea,3", b"Total,4"]
 
-    assert "line 3 looks like a total" in parser.description
+    def prices(total_row):
+        options = CsvOptions(delimiter=",", header_line=1, total_row=total_row)
+        return [row["price"] for row in parse_all("a.csv", lines, csv=options)[0]]
+
+    with pytest.raises(BadLineError, match="looks like a total"):
+        prices(None)
+    assert (prices("skip"), prices("send")) == (["1", "3"], ["1", "3", "4"])
 
 
 def parse_all(name, pieces, **options):
@@ -113,16 +117,17 @@ def test_tsv_with_or_without_quoting_is_read_as_written_or_rejected(cells, is_qu
             assert parse_all("a.tsv", lines, csv=CsvOptions(delimiter="\t"))[0] == expected
 
 
-def test_row_of_units_is_pointed_out():
-    _, description = parse_all("a.csv", [b"item,weight", b",kg", b"tea,1.5"])
-
-    assert "line 2 looks like units" in description
-
-
-def test_quotes_that_join_possible_rows_of_csv_are_pointed_out():
-    _, description = parse_all("a.csv", [b"id,text", b'1,"Best', b'2,12"'])
-
-    assert "the quotes in line 2 joined lines" in description
+@pytest.mark.parametrize(
+    ("lines", "message", "confirmation"),
+    [
+        ([b"item,weight", b",kg", b"tea,1.5"], "looks like units", CsvOptions(header_line=1)),
+        ([b"id,text", b'1,"Best', b'2,12"'], "specify --quotes", CsvOptions(has_quotes=True)),
+    ],
+)
+def test_row_with_two_readings_fails_until_one_is_specified(lines, message, confirmation):
+    with pytest.raises(BadLineError, match=message):
+        parse_all("a.csv", lines)
+    assert parse_all("a.csv", lines, csv=confirmation)[0]
 
 
 JSON_VALUES = st.recursive(
@@ -263,7 +268,7 @@ async def test_ambiguous_table_is_rejected_with_the_option_that_decides(
 @pytest.mark.parametrize(
     ("last", "problem"),
     [
-        ("Total\n", "has 1 field instead of 3"),
+        ("End\n", "has 1 field instead of 3"),
         ("3,a,b,c\n", "has 4 fields instead of 3"),
         ('3,a,"open\n4,b,c\n', "quoted field"),
         (",a,b\n", "has no key"),
@@ -346,7 +351,7 @@ def test_file_that_cannot_be_read_is_named(tmp_path, name):
         "--timestamp-field at --time-format %Y%m%d%I",
         "--timestamp-field at --time-zone Atlantis",
         "--time-zone UTC",
-        "--decimal-separator ,",
+        "--decimal-separator , --no-schema",
     ],
 )
 def test_options_that_make_no_sense_are_rejected(options):

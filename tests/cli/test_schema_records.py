@@ -159,7 +159,25 @@ def test_produce_needs_the_subject_before_it_creates_a_topic(ottla):
         ottla.produce(ANN_JSON, "--schema", topic="new")
 
 
-@pytest.mark.parametrize("options", [("--schema-registry", "http://h"), ("--key-schema",)])
+def test_produce_encodes_if_the_subject_exists_unless_it_is_told_not_to(ottla):
+    with pytest.raises(CommandError, match="specify --no-schema"):
+        ottla.produce(b"plain")
+    ottla.produce(ANN_JSON)
+    ottla.produce(ANN_JSON, "--no-schema")
+    ottla.produce(b"name,age\nann,30\n", "--typed", "--csv")
+
+    assert ottla.consume("--raw") == b"%b\n%b\n%b\n" % (ANN, ANN_JSON, ANN)
+
+
+def test_produce_copies_a_record_that_names_a_schema_unchanged(ottla):
+    ottla.send(ANN, key=KEY)
+
+    ottla.produce(ottla.consume("--json"), "--json")
+
+    assert ottla.consume("--raw", "--format", "%k%v") == (KEY + ANN + b"\n") * 2
+
+
+@pytest.mark.parametrize("options", [("--no-schema", "--subject", "s"), ("--key-schema",)])
 def test_option_that_would_have_no_effect_is_rejected(options):
-    with pytest.raises(click.UsageError, match="needs"):
+    with pytest.raises(click.UsageError, match=r"needs|cannot be combined"):
         produce.main(["web", *options], standalone_mode=False)

@@ -166,25 +166,28 @@ def produce(user, tmp_path):
     def send(*options, topic=user.old):
         (path := tmp_path / "lines").write_text('{"key": "a", "value": "1", "partition": 3}\n')
         user.ottla("produce", topic, path, "--json", *options)
-        warning = user.errors
-        return user.records(topic, "partition")[0][0], "--ignore-partitions" in warning
+        return user.records(topic, "partition")[0][0]
 
     return send
 
 
-def test_line_that_overrides_the_partitioner_is_reported(produce):
-    assert produce("--partitioner", "murmur2") == (3, True)
+def test_line_keeps_its_partition_by_default(produce):
+    assert produce() == 3
 
 
-def test_line_that_overrides_the_partition_is_reported(produce):
-    assert produce("--partition", 1) == (3, True)
+def test_partitioner_overrides_the_partition_of_a_line(produce):
+    assert produce("--partitioner", "murmur2") == 0
+
+
+def test_partition_overrides_that_of_a_line(produce):
+    assert produce("--partition", 1) == 1
 
 
 def test_partitions_of_lines_can_be_ignored(produce):
-    assert produce("--partitioner", "murmur2", "--ignore-partitions") == (0, False)
+    assert produce("--ignore-partitions") == 0
 
 
 def test_partitioner_decides_where_the_line_would_be_rejected(user, produce):
     user.ottla("topic", "create", user.new, "--partitions", 2, "--config", "key.index=true")
 
-    assert produce("--partitioner", "murmur2", topic=user.new) == (0, False)
+    assert produce("--partitioner", "murmur2", topic=user.new) == 0

@@ -255,12 +255,12 @@ def test_empty_cell_is_sent_as_empty_text_with_a_header_that_declares_no_types(t
     assert declared_types(dict(empty.headers)["ottla.types"]) is None
 
 
-@pytest.mark.parametrize("words", [["--no-declare-types"], ["--header", "ottla.types={}"]])
+@pytest.mark.parametrize("words", [["--null", "NULL"], ["--header", "ottla.types={}"]])
 def test_empty_cell_stays_text_if_produce_declares_no_types(topics, orders, words):
     topic = produce(topics, orders, *words)
 
     assert topics.column(topic, "coupon") == ["SPRING", ""]
-    assert max(len(each.headers) for each in topics.consume(topic)) == len(words) - 1
+    assert max(len(each.headers) for each in topics.consume(topic)) == words.count("--header")
 
 
 @pytest.mark.parametrize(("other", "cell"), [("", ""), (7, "7")])

@@ -306,15 +306,10 @@ def test_types_are_declared_for_values_and_not_for_tombstones(topic, file):
     assert declared(topic) == [b'{"day":"date"}', None] * 2
 
 
-def test_types_are_not_declared_on_request_or_without_need(topic, file):
-    table = pa.table({"zip": ["10115"]})
-    pq.write_table(table, file)
-
-    topic.write(table, declare_types=False)
-    topic.produce(file, "--no-declare-types")
+def test_types_are_not_declared_without_need(topic):
     topic.write(pa.table(COLUMNS))
 
-    assert declared(topic) == [None] * 4
+    assert declared(topic) == [None] * 2
 
 
 def test_text_column_of_csv_is_declared_beside_its_times(topic, tmp_path):
@@ -374,13 +369,14 @@ def test_partition_column_that_pandas_had_as_text_stays_text(topic, tmp_path):
     assert topic.values() == [{"zip": "10115", "n": 1}]
 
 
-def test_partition_column_that_the_schema_lacks_is_left_out_and_named(topic, tmp_path, capsys):
+def test_partition_column_that_the_schema_lacks_fails_unless_it_is_skipped(topic, tmp_path):
     topic.register(ORDER)
     pq.write_to_dataset(ORDERS.append_column("run", [[1]]), tmp_path, partition_cols=["run"])
 
-    topic.produce(tmp_path, "--schema")
+    with pytest.raises(CommandError, match="column 'run', which the schema lacks"):
+        topic.produce(tmp_path)
+    topic.produce(tmp_path, "--skip-column", "run")
 
-    assert "left out: run" in capsys.readouterr().err
     assert len(topic.records()) == 1
 
 
@@ -432,9 +428,14 @@ def test_parquet_export_says_which_of_its_columns_are_left_out(topic, tmp_path, 
     ("name", "text"),
     [("a.jsonl", '{"_key": "a"}'), ("a.csv", "id,_key\n1,a"), ("a", '{"_key": 1}')],
 )
-def test_text_export_warns_once_that_its_keys_become_fields(topic, tmp_path, capsys, name, text):
-    (tmp_path / name).write_text(f"{text}\n{text}\n")
+def test_text_export_fails_unless_its_keys_are_restored_or_meant_as_fields(
+    topic, tmp_path, name, text
+):
+    (tmp_path / name).write_text(f"{text}\n")
 
-    topic.produce(tmp_path / name)
+    with pytest.raises(CommandError, match="specify --key-field _key"):
+        topic.produce(tmp_path / name)
+    topic.produce(tmp_path / name, "--key-field", "_key")
+    topic.produce(tmp_path / name, "--input-format", "csv" if name == "a.csv" else "jsonl")
 
-    assert capsys.readouterr().err.count("specify --key-field _key") == 1
+    assert [each.key is None for each in topic.records()] == [False, True]

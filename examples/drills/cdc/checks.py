@@ -28,7 +28,7 @@ def answers_agree(
     agree = True
     for question in QUESTIONS:
         query = question.replace("from items", f'from "{topic}"')
-        command = [sys.executable, "-m", "ottla", "sql", "--typed", query, "--bootstrap", bootstrap]
+        command = [sys.executable, "-m", "ottla", "sql", query, "--bootstrap", bootstrap]
         ours = " ".join(subprocess.check_output(command, text=True).split())
         theirs = " ".join(database.run(question).replace("|", " ").split())
         say(f"{question}\n          PostgreSQL: {theirs}\n          ottla sql:  {ours}")

@@ -16,7 +16,12 @@ from ottla.cli.failure import CommandError
 from ottla.cli.options import json_option
 from ottla.cli.output import say
 from ottla.cli.records.format import Template, format_option, format_writer
-from ottla.cli.records.schema_choice import SchemaChoice, key_schema_option, schema_options
+from ottla.cli.records.schema_choice import (
+    SchemaChoice,
+    key_choice,
+    key_schema_option,
+    schema_options,
+)
 from ottla.cli.schema_registry import schema_registry_option
 from ottla.config.quantities import duration_ms_of
 from ottla.model.keys import ABSENT, OFFSET_MAX
@@ -62,14 +67,15 @@ def _key_options(function: Command) -> Command:
         topic: str,
         is_hex: bool,
         has_fields: bool,
-        schemas: SchemaChoice | None,
+        schemas: SchemaChoice,
         connection: Connection,
         **others: Any,  # noqa: ANN401 -- click's
     ) -> int:
-        if is_hex + has_fields + bool(schemas and schemas.key_subject) > 1:
+        if is_hex + has_fields + ("key" in schemas.required) > 1:
             raise click.UsageError("--hex, --fields and --key-schema cannot be combined")
         from ottla.cli.key.run import KeyCommand  # noqa: PLC0415 -- brings gRPC along
 
+        schemas = schemas.without_implied(["key"] if is_hex or has_fields else [])
         command = KeyCommand(connection, topic, schemas, is_hex=is_hex, has_fields=has_fields)
         return function(command, **others)
 
@@ -95,7 +101,7 @@ def _reading(default_format: str) -> Callable[[Command], Command]:
             no_newline: bool,
             raw: bool,
             as_json: bool,
-            has_key_schema: bool,
+            has_key_schema: bool | None,
             schema_registry: str | None,
             **others: Any,  # noqa: ANN401 -- click's
         ) -> int:
@@ -110,10 +116,8 @@ def _reading(default_format: str) -> Callable[[Command], Command]:
                 is_raw=raw,
                 ends_line=not no_newline,
             )
-            schemas = SchemaChoice(
-                key_subject=f"{others['topic']}-key", registry_url=schema_registry
-            )
-            return inner(printer=printer, schemas=schemas if has_key_schema else None, **others)
+            schemas = key_choice(others["topic"], schema_registry, has_schema=has_key_schema)
+            return inner(printer=printer, schemas=schemas, **others)
 
         return with_printer
 
@@ -208,7 +212,9 @@ def list_keys(
     from ottla.cli.key.printing import KeyPrinter  # noqa: PLC0415 -- brings gRPC along
     from ottla.cli.key.run import KeyCommand  # noqa: PLC0415
 
-    command = KeyCommand(connection, topic, None, is_hex=False, has_fields=False)
+    command = KeyCommand(
+        connection, topic, key_choice(topic, None, has_schema=False), is_hex=False, has_fields=False
+    )
     printer = KeyPrinter(connection, **form)
     return command.run(command.list_keys(printer, cursor=cursor, limit=limit))
 

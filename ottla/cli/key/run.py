@@ -19,7 +19,7 @@ from ottla.cli.key.printing import KeyPrinter, Printer
 from ottla.cli.output import print_json, say
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
-from ottla.cli.records.schema_encoding import load_encoding
+from ottla.cli.records.schema_encoding import load_encoding, without_missing
 from ottla.client import ANY, Admin, Keys
 from ottla.client.admin.key_sample import recent_record
 from ottla.model.errors import ConflictError, OttlaError, OutcomeUnknownError, TopicReplacedError
@@ -45,7 +45,7 @@ class KeyCommand:
         self,
         connection: Connection,
         topic: str,
-        schemas: SchemaChoice | None,
+        schemas: SchemaChoice,
         *,
         is_hex: bool,
         has_fields: bool,
@@ -185,7 +185,9 @@ class KeyCommand:
         else:
             keys = [_from_hex(text) if self._is_hex else os.fsencode(text) for text in texts]
         records = [InputRecord(value, key, headers, None, None) for key in keys]
-        if self._schemas is None:
+        schemas = self._schemas.without_implied(["value"] if value is None else [])
+        self._schemas = await without_missing(schemas, self._connection)
+        if not self._schemas.subjects:
             return records
         encode, _ = await load_encoding(self._schemas, self._connection, has_columns=False)
         try:
@@ -203,7 +205,7 @@ class KeyCommand:
         with suppress(OttlaError, TimeoutError):
             async with asyncio.timeout(HINT_TIMEOUT_S):
                 example = await self._example()
-        if example is None or example.key is None or self._is_hex or self._schemas:
+        if example is None or example.key is None or self._is_hex or self._schemas.key_subject:
             return
         if frame_of(example.key):
             say("note: the topic's keys are binary; specify --key-schema or --hex")

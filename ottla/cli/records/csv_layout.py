@@ -43,6 +43,9 @@ class CsvOptions:
     has_quotes: bool | None = None
     """False: a quote is an ordinary character, as in the TSV that databases write."""
 
+    total_row: Literal["send", "skip"] | None = None
+    """What to do with a last row that looks like a spreadsheet's total."""
+
     @property
     def quoting(self) -> Literal[0, 3]:
         """For the ``csv`` module."""
@@ -62,8 +65,6 @@ class Layout(NamedTuple):
     lines_before_data: int
     is_padded: bool
     """Whether the first row has spaces after its delimiters, so that spaces are not data."""
-    units_line: int = 0
-    """The line of the first row of data, if it looks like a part of the header."""
 
 
 class _Row(NamedTuple):
@@ -100,6 +101,12 @@ def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
     header = rows[0] if options.header_line else _header(rows)
     if not options.header_line:
         _check_title(lines, rows, header)
+        if line := _units_line(rows[rows.index(header) + 1 :]):
+            raise BadLineError(
+                line,
+                f"looks like units or a second header; skip it with --header-line {line} --columns "
+                f"NAME,NAME,..., or specify --header-line {header.line} if it is data",
+            )
     columns = options.columns or header.cells
     repeated = [name for name, count in Counter(columns).items() if name and count > 1]
     if repeated:
@@ -115,7 +122,6 @@ def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
         header.line,
         header.last_line,
         _is_padded(lines, header, delimiter),
-        _units_line(rows[rows.index(header) + 1 :]),
     )
 
 

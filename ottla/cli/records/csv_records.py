@@ -14,7 +14,7 @@ another row must show which is right, or the user must specify it.
 from __future__ import annotations
 
 import csv
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from ottla.cli.records.cells import CellFormat, Cells
@@ -77,8 +77,8 @@ class CsvRecords(LineRecords):
         self._doubtful_line = 0
         """The first line whose quotes could be data."""
         self._repeated_headers = 0
-        self._total_line = 0
-        """The line of the latest row, if that looks like a spreadsheet's total."""
+        self._total: tuple[int, list[str]] | None = None
+        """The latest row with its line, if it looks like a total. It waits for another row."""
         self._pending: list[str] = []
         """The last lines that were read, which are not part of a complete row yet."""
 
@@ -90,7 +90,7 @@ class CsvRecords(LineRecords):
     @property
     def lines_done(self) -> int:
         """The number of lines whose records have been returned."""
-        return self.lines_read - len(self._pending)
+        return self._total[0] - 1 if self._total else self.lines_read - len(self._pending)
 
     @property
     def description(self) -> str:
@@ -121,20 +121,6 @@ class CsvRecords(LineRecords):
             sentences.append(
                 f"Skipped {counted(self._repeated_headers, 'row')} equal to the header"
             )
-        if self._doubtful_line:
-            sentences.append(
-                f"Warning: the quotes in line {self._doubtful_line:,} joined lines that could each "
-                "be a row; --no-quotes reads them that way"
-            )
-        if layout.units_line:
-            sentences.append(
-                f"Warning: line {layout.units_line:,} looks like units or a second header, and was "
-                f"sent too; --header-line {layout.units_line} with --columns skips it"
-            )
-        if self._total_line:
-            sentences.append(
-                f"Warning: line {self._total_line:,} looks like a total, and was sent too"
-            )
         return ". ".join(sentences)
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
@@ -162,7 +148,7 @@ class CsvRecords(LineRecords):
         if layout is None:
             return []
         rows = list(self._rows(layout, is_end=is_end))
-        if self._doubtful_line and layout.delimiter not in _ALWAYS_QUOTED:
+        if self._doubtful_line:
             raise BadLineError(
                 self._doubtful_line,
                 "has quotes that could enclose a field or be part of its text; specify --quotes "
@@ -170,20 +156,34 @@ class CsvRecords(LineRecords):
             )
         converter = Cells(self._spelling, self._types, delimiter=layout.delimiter)
         records = []
+        for number, cells in self._data_rows(layout, rows, is_end=is_end):
+            try:
+                record = self._record(layout, converter, cells, number)
+            except ValueError as error:
+                raise BadLineError(number, str(error)) from None
+            records.append(self._finished(record, number))
+        return records
+
+    def _data_rows(
+        self, layout: Layout, rows: Iterable[tuple[int, list[str]]], *, is_end: bool
+    ) -> Iterator[tuple[int, list[str]]]:
+        """Leave out blank rows, repeated headers and a final total."""
         for number, cells in rows:
             stripped = [cell.strip() for cell in cells]
             if stripped and stripped == layout.header:
                 self._repeated_headers += 1
             elif any(stripped):
-                try:
-                    record = self._record(
-                        layout, converter, stripped if layout.is_padded else cells, number
-                    )
-                except ValueError as error:
-                    raise BadLineError(number, str(error)) from None
-                records.append(self._finished(record, number))
-                self._total_line = number if _looks_like_a_total(stripped) else 0
-        return records
+                if self._total:
+                    yield self._total
+                row = number, stripped if layout.is_padded else cells
+                may_be_total = self._options.total_row != "send" and _looks_like_a_total(stripped)
+                self._total = row if may_be_total else None
+                if not may_be_total:
+                    yield row
+        if is_end and self._total and self._options.total_row is None:
+            raise BadLineError(
+                self._total[0], "looks like a total; specify --total-row skip, or --total-row send"
+            )
 
     def _finished(self, record: InputRecord, number: int) -> InputRecord:
         try:
@@ -225,7 +225,7 @@ class CsvRecords(LineRecords):
 
     def _rows(self, layout: Layout, *, is_end: bool) -> Iterator[tuple[int, list[str]]]:
         """Yield the complete rows with their line numbers, and keep the rest pending."""
-        first, used = self.lines_done + 1, 0
+        first, used = self.lines_read - len(self._pending) + 1, 0
         reader = csv.reader(
             self._pending,
             delimiter=layout.delimiter,

@@ -1,4 +1,4 @@
-"""Recognises input that Ottla has exported, and says what sending it again does not restore.
+"""Recognises input that Ottla has exported, whose keys or deletions would be lost as values.
 
 ``ottla sql`` and the console write a record's key, timestamp and more as columns. Only Parquet
 input gives those their meaning; in JSON and CSV they are ordinary fields.
@@ -17,34 +17,33 @@ from ottla.record import tabular
 _PARTS: Final = {
     tabular.KEY: "keys",
     f"{tabular.KEY}_base64": "keys",
-    tabular.TIMESTAMP: "timestamps",
     tabular.HEADERS: "headers",
     tabular.DELETED: "tombstones",
 }
 _OPTIONS: Final = {tabular.KEY: "--key-field", tabular.TIMESTAMP: "--timestamp-field"}
 _WHOLE_RECORD: Final = {"topic", "partition", "offset", "timestamp_ms", "headers"}
 _EXACT_COPY: Final = "to copy whole records, use --json with both consume and produce"
+_AS_VALUES: Final = "To send all columns in the value, specify --input-format"
 
 
-def export_warning(value: bytes, *, has_keys: bool, has_timestamps: bool) -> str | None:
-    """Return a warning about an input with this first value, which continues the input's name."""
+def export_problem(value: bytes, *, has_keys: bool) -> str | None:
+    """Return why an input with this first value cannot be sent; it continues the words "line N"."""
     try:
         names = msgspec.json.decode(value, type=dict[str, msgspec.Raw]).keys()
     except (ValueError, RecursionError):
         return None
     if names >= _WHOLE_RECORD:
         return (
-            "looks like the output of 'consume --json', but each line is sent as a value; "
-            "specify --json to send its key, value, headers and timestamp"
+            "looks like the output of 'consume --json'; specify --json to send its key, value, "
+            f"headers and timestamp. {_AS_VALUES}"
         )
-    is_given = {"keys": has_keys, "timestamps": has_timestamps}
-    lost = [name for name, part in _PARTS.items() if name in names and not is_given.get(part)]
+    lost = [n for n, part in _PARTS.items() if n in names and not (has_keys and part == "keys")]
     if not lost:
         return None
     parts = list(dict.fromkeys(_PARTS[name] for name in lost))
     return (
-        f"has columns of an exported topic, which are sent as fields of the value: {named(lost)}. "
-        f"They do not become the records' {named(parts)}; {_remedy(lost)}"
+        f"has columns of an exported topic, {named(lost)}, which would not become the records' "
+        f"{named(parts)}; {_remedy(lost)}. {_AS_VALUES}"
     )
 
 

@@ -13,7 +13,6 @@ from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.importing import RETENTION_SETTINGS, Import
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
-from ottla.config.topic_settings import KEY_INDEX, has_key_index
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import InvalidConfigError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
@@ -30,7 +29,6 @@ SIZE_SETTING: Final = "max.message.bytes"
 
 _SETTINGS: Final = (
     SIZE_SETTING,
-    KEY_INDEX.key,
     *RETENTION_SETTINGS,
     "message.timestamp.before.max.ms",
     "message.timestamp.after.max.ms",
@@ -78,10 +76,6 @@ class InputTopic:
         self._import: Import | None = None
         self.ignores_partitions = False
         """Whether the partitions in the lines are not used."""
-
-    async def has_key_index(self) -> bool:
-        """Return whether the topic is known to accept only keys that are placed by murmur2."""
-        return has_key_index(await self._ask_settings())
 
     def check_partition(self, partition: int) -> None:
         """Raise :exc:`CommandError` unless there is one of this number."""

@@ -8,7 +8,7 @@ import os
 import re
 import stat
 import sys
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -88,7 +88,10 @@ class InputFormat:
     empty_is_tombstone: bool = False
     deletes: bool = False
     nan_as_null: bool = False
+    is_format_named: bool = False
+    """Whether the user has named the format, so that an export is meant to be sent as values."""
     declares_types: bool = True
+    """Unless the user gives that header."""
     with_schemas: tuple[str, ...] = ()
     """The parts that are encoded by a schema: key, value."""
 
@@ -96,6 +99,13 @@ class InputFormat:
     def has_keys(self) -> bool:
         """Whether records can have keys."""
         return bool(self.is_json or self.key_separator or self.key_field or self.deletes)
+
+    def encoding_also(self, parts: Collection[str]) -> InputFormat:
+        """Return the format for a topic that has turned out to have schemas for these parts."""
+        if self.is_json:  # A whole record keeps its bytes, if it has them.
+            return self
+        cells = replace(self.cells, is_typed=False) if "value" in parts else self.cells
+        return replace(self, with_schemas=tuple({*self.with_schemas, *parts}), cells=cells)
 
     def syntax_of(self, name: str) -> Syntax:
         """Return how the input of this name is read."""
@@ -234,6 +244,10 @@ class Input:
         parser = self._format.parser(self._path, types, self.folder_columns)
         parser.encode = encode
         return parser
+
+    def encode_also(self, parts: Collection[str]) -> None:
+        """See :meth:`InputFormat.encoding_also`."""
+        self._format = self._format.encoding_also(parts)
 
     def stop(self) -> None:
         """End the current pass after the lines that are already read."""

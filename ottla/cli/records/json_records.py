@@ -73,7 +73,7 @@ class JsonValues(LineRecords):
             return f"a JSON array of {counted(self._count, 'element')}" * (self._expects != "start")
         if self._count == 1 and self._list_name is not None:
             return (
-                f"one JSON object. Warning: its list {self._list_name!r} was not split into "
+                f"one JSON object. Its list {self._list_name!r} was not split into "
                 f"records; for that, pass the file through jq '.{json.dumps(self._list_name)}[]' -c"
             )
         return counted(self._count, "JSON value")

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.cli.connection import Connection
+from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.partitioners import partitioner_of
@@ -30,7 +31,7 @@ _POLL_MS: Final = 50
 
 
 async def uses_crc32(connection: Connection, topic: str, partitions: int) -> bool:
-    """Return whether the topic's keys were placed by CRC-32; tell the user what is unusual."""
+    """Return whether the topic's keys were placed by CRC-32; raise if no hash explains them."""
     sample: dict[bytes, int] = {}
     with suppress(OttlaError, TimeoutError):
         async with asyncio.timeout(SAMPLE_TIMEOUT_S):
@@ -39,9 +40,10 @@ async def uses_crc32(connection: Connection, topic: str, partitions: int) -> boo
     if found == "crc32":
         say(f"Topic {topic} has its keys where librdkafka puts them; using --partitioner crc32.")
     elif found is None:
-        say(
-            f"warning: the keys in topic {topic} follow neither murmur2 nor crc32, so a key may go "
-            "to another partition than its earlier records; --partition or --partitioner decides."
+        raise CommandError(
+            f"the keys in topic {topic} follow neither murmur2 nor crc32, so a key may go to "
+            "another partition than its earlier records; specify --partition or --partitioner "
+            "(nothing was sent)"
         )
     return found == "crc32"
 

@@ -69,12 +69,7 @@ class ParquetRecords(LineRecords):
         text = f"Parquet with {counted(rows, 'row')}"
         if added := [name for name in self._added if name not in self._skipped_columns]:
             text += f". Columns from the folders' names: {named(added)}"
-        if unknown := self._unknown_columns():
-            text += f". Not in the schema, and left out: {named(unknown)}"
         return f"{text}. {self._left_out}" if self._left_out else text
-
-    def _unknown_columns(self) -> list[str]:
-        return [name for name in self._added if self._types and name not in self._types]
 
     def _choose_columns(self, schema: Any, file: str) -> None:  # noqa: ANN401 -- Arrow has no types
         """Take the folders' columns, as text where pandas or the topic's schema says so."""
@@ -94,6 +89,12 @@ class ParquetRecords(LineRecords):
         if unknown := [each for each in self._skipped_columns if each not in names]:
             raise CommandError(
                 f"{file} has no column {unknown[0]!r} to skip; its columns are {named(names)}"
+            )
+        sent = (name for name in self._added if name not in self._skipped_columns)
+        if unknown := [name for name in sent if self._types and name not in self._types]:
+            raise CommandError(
+                f"the folders of {file} give the column {unknown[0]!r}, which the schema lacks; "
+                "add it to the schema, or leave it out with --skip-column"
             )
         used = (self._key_field or tabular.KEY, self._timestamp_field, *self._skipped_columns)
         self._left_out = left_out_of_parquet(names, used)
@@ -128,11 +129,10 @@ class ParquetRecords(LineRecords):
                 key=key,
                 timestamp=timestamp,
                 has_schema=self._has_schema,
-                skipped=[*self._skipped_columns, *self._unknown_columns()],
+                skipped=self._skipped_columns,
                 nan_as_null=self._nan_as_null,
-                declare_types=self._declares_types,
             ):
-                self._headers = row_records.headers_of(rows.types)
+                self._headers = row_records.headers_of(rows.types) if self._declares_types else ()
                 values, times = rows.values.to_pylist(), [None] * len(rows.values)
                 if timestamp is not None:
                     times = row_records.as_bytes(rows.times, timestamp).to_pylist()

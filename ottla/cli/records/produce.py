@@ -6,6 +6,7 @@ import codecs
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
+from functools import partial
 from typing import Any, Final, Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -50,11 +51,10 @@ _HELP: Final = """Send each line of the FILEs, or of standard input, to TOPIC as
 ottla produce web access.log
 ottla produce orders orders.csv --typed --key-field id
 ottla produce users users.jsonl --key-field user.id
-ottla produce orders orders.jsonl --schema
 echo alice | ottla produce users --delete-keys
 
 Files named *.csv or *.tsv are read as CSV. Each row becomes a JSON object with the header's names
-and string values, unless --typed or --schema gives them types. The delimiter and the
+and string values, unless --typed or the topic's schema gives them types. The delimiter and the
 header are detected from the first 100 lines, and titles above the header and blank rows are
 skipped.
 
@@ -63,6 +63,9 @@ In a file named *.json, each element of an array, or else each value, is a recor
 
 Each row of a file named *.parquet, or of the Parquet files in a folder, becomes a JSON object.
 Folders named like country=DE add a column. This needs the extra 'tables'.
+
+If the subject TOPIC-value or TOPIC-key exists, its latest schema encodes the values or keys, unless
+they already name a schema.
 
 Files in gzip format, such as orders.csv.gz, are decompressed.
 
@@ -241,8 +244,7 @@ def _parse_time_zone(
 @click.option(
     "--ignore-partitions",
     is_flag=True,
-    help="With --json: ignore the partition in each line, which otherwise overrides --partition "
-    "and --partitioner.",
+    help="With --json: ignore the partition in each line, as --partition and --partitioner do.",
 )
 @click.option(
     "--delay",
@@ -281,13 +283,6 @@ def _parse_time_zone(
 @click.option("--parquet", "is_parquet", is_flag=True, help="The same as --input-format parquet.")
 @click.option(
     "--nan-as-null", is_flag=True, help="Parquet: send null for NaN and infinity, which JSON lacks."
-)
-@click.option(
-    "--declare-types/--no-declare-types",
-    "declares_types",
-    default=True,
-    help="Parquet and CSV: add the header ottla.types, which gives queries the types that JSON "
-    "cannot show, and makes them read an empty cell as null.  [default: declare]",
 )
 @click.option(
     "--typed",
@@ -344,6 +339,11 @@ def _parse_time_zone(
     help="CSV: whether quotes enclose fields, or are ordinary characters.  [default: detect]",
 )
 @click.option(
+    "--total-row",
+    type=click.Choice(["skip", "send"]),
+    help="CSV: what to do with a last row that looks like a total.  [default: fail]",
+)
+@click.option(
     "--null",
     "nulls",
     metavar="TEXT",
@@ -395,15 +395,22 @@ def produce(
     delay_ms: int | None,
     acks: str,
     compression: str,
-    schemas: SchemaChoice | None,
+    schemas: SchemaChoice,
     connection: Connection,
     **format_options: Any,  # noqa: ANN401 -- typed in _input_format and InputFormat
 ) -> int:
     """Send records."""
-    names, parts = files or (STANDARD_INPUT,), schemas.parts if schemas else ()
-    format_options["declares_types"] &= TYPES_HEADER not in dict(headers)  # the user's counts
-    input_format = _input_format(names, with_schemas=parts, **format_options)
+    names = files or (STANDARD_INPUT,)
+    format_options["declares_types"] = TYPES_HEADER not in dict(headers)  # the user's counts
+    input_format = _input_format(names, with_schemas=schemas.required, **format_options)
     _check(input_format, names, is_delayed=delay_ms is not None)
+    is_unchanged = {
+        "key": input_format.is_raw or not input_format.has_keys,
+        "value": input_format.is_raw or input_format.deletes,
+    }
+    schemas = schemas.without_implied([part for part, is_so in is_unchanged.items() if is_so])
+    check_types = partial(_check_types, names=names)
+    check_types(input_format.encoding_also(schemas.implied))
     from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
 
     sending = Sending(
@@ -412,12 +419,13 @@ def produce(
         input_format=input_format,
         partition=partition,
         partitioner=partitioner,
-        ignores_partitions=ignore_partitions,
+        ignores_partitions=ignore_partitions or partition is not None or partitioner is not None,
         headers=headers,
         delay_ms=delay_ms,
         acks=acks,
         compression=compression,
         schemas=schemas,
+        check=check_types,
     )
     return run_sending(sending, connection)
 
@@ -436,12 +444,14 @@ def _input_format(
     columns: tuple[str, ...],
     skipped_columns: tuple[str, ...],
     has_quotes: bool | None,
+    total_row: Literal["send", "skip"] | None,
     nulls: tuple[str, ...],
     decimal_separator: str | None,
     time_formats: tuple[str, ...],
     time_zone: tzinfo | Literal["local"] | None,
     **others: Any,  # noqa: ANN401 -- fields of InputFormat, typed there
 ) -> InputFormat:
+    is_format_named = syntax is not None or is_csv is not None or others["is_raw"]
     if is_parquet:
         if syntax not in {None, "parquet"} or is_csv is not None:
             raise click.UsageError("--parquet cannot be combined with another format")
@@ -456,6 +466,7 @@ def _input_format(
         columns=columns,
         skipped_columns=skipped_columns,
         has_quotes=has_quotes,
+        total_row=total_row,
     )
     by_name = set(map(InputFormat(syntax=syntax).syntax_of, names))
     has_parquet = "parquet" in by_name
@@ -484,7 +495,9 @@ def _input_format(
         texts=text_columns,
         numbers=number_columns,
     )
-    return InputFormat(syntax=syntax, csv=csv, cells=cells, **others)
+    return InputFormat(
+        syntax=syntax, csv=csv, cells=cells, is_format_named=is_format_named, **others
+    )
 
 
 def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> None:
@@ -516,9 +529,8 @@ def _check(options: InputFormat, names: Sequence[str], *, is_delayed: bool) -> N
     _check_fields(options, names)
 
 
-def _check_fields(options: InputFormat, names: Sequence[str]) -> None:
-    if "" in {options.key_field, options.timestamp_field}:
-        raise click.UsageError("--key-field and --timestamp-field need the name of a field")
+def _check_types(options: InputFormat, names: Sequence[str]) -> None:
+    """Reject options for values that nothing converts. That may depend on the topic's schema."""
     has_types = "value" in options.with_schemas and "csv" in map(options.syntax_of, names)
     has_types |= options.cells.is_typed
     if options.cells.decimal_separator and not has_types:
@@ -529,6 +541,11 @@ def _check_fields(options: InputFormat, names: Sequence[str]) -> None:
         raise click.UsageError(
             "--time-format and --time-zone need --timestamp-field, or CSV with --schema or --typed"
         )
+
+
+def _check_fields(options: InputFormat, names: Sequence[str]) -> None:
+    if "" in {options.key_field, options.timestamp_field}:
+        raise click.UsageError("--key-field and --timestamp-field need the name of a field")
     for is_csv in {options.syntax_of(name) == "csv" for name in names}:
         if is_csv and options.deletes and not options.key_field:
             raise click.UsageError("--delete-keys with CSV needs --key-field")

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 import click
-from click.core import ParameterSource
 
 from ottla.cli.schema_registry import schema_registry_option
+from ottla.model.replacing import replace
 
 R = TypeVar("R")
 
@@ -24,19 +24,45 @@ class SchemaChoice:
     version: int | None = None
     message: str | None = None
     registry_url: str | None
+    implied: frozenset[str] = frozenset()
+    """The parts that are encoded only if their subject exists, and unless they name a schema."""
 
     @property
-    def parts(self) -> tuple[str, ...]:
-        """Which of key and value are encoded."""
+    def subjects(self) -> dict[str, str]:
+        """The subject of each part that is encoded: key, value."""
         subjects = {"key": self.key_subject, "value": self.value_subject}
-        return tuple(part for part, subject in subjects.items() if subject is not None)
+        return {part: subject for part, subject in subjects.items() if subject is not None}
+
+    @property
+    def required(self) -> tuple[str, ...]:
+        """The parts for which the user has asked for a schema."""
+        return tuple(part for part in self.subjects if part not in self.implied)
+
+    def without_implied(self, parts: Collection[str]) -> SchemaChoice:
+        """Return the choice with these parts sent unchanged, unless they are required."""
+        dropped = self.implied.intersection(parts)
+        return replace(
+            self,
+            key_subject=None if "key" in dropped else self.key_subject,
+            value_subject=None if "value" in dropped else self.value_subject,
+            implied=self.implied - dropped,
+        )
+
+
+def key_choice(topic: str, registry_url: str | None, *, has_schema: bool | None) -> SchemaChoice:
+    """Return the choice for ``--key-schema``, ``--no-key-schema``, or neither."""
+    return SchemaChoice(
+        key_subject=None if has_schema is False else f"{topic}-key",
+        registry_url=registry_url,
+        implied=frozenset(["key"] if has_schema is None else []),
+    )
 
 
 key_schema_option = click.option(
-    "--key-schema",
+    "--key-schema/--no-key-schema",
     "has_key_schema",
-    is_flag=True,
-    help="Encode each key by the latest schema of the subject TOPIC-key.",
+    default=None,
+    help="Encode each key by the latest schema of the subject TOPIC-key.  [default: if it exists]",
 )
 
 
@@ -44,10 +70,11 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
     """Give a command with a ``topic`` the options, and its function ``schemas``."""
 
     @click.option(
-        "--schema",
+        "--schema/--no-schema",
         "has_schema",
-        is_flag=True,
-        help="Encode each JSON value by the latest schema of the subject TOPIC-value.",
+        default=None,
+        help="Encode each JSON value by the latest schema of the subject TOPIC-value. --no-schema "
+        "also applies to keys, unless --key-schema is given.  [default: if the subject exists]",
     )
     @click.option("--subject", metavar="NAME", help="Like --schema, with this subject.")
     @click.option(
@@ -66,28 +93,29 @@ def schema_options(function: Callable[..., R]) -> Callable[..., R]:
     @functools.wraps(function)
     def with_schemas(
         *,
-        has_schema: bool,
+        has_schema: bool | None,
         subject: str | None,
         schema_version: int | None,
         message: str | None,
-        has_key_schema: bool,
+        has_key_schema: bool | None,
         schema_registry: str | None,
         **others: Any,  # noqa: ANN401 -- click's
     ) -> R:
         topic = others["topic"]
-        if subject is None and (has_schema or schema_version or message is not None):
-            subject = f"{topic}-value"
-        if subject is None and not has_key_schema:
-            source = click.get_current_context().get_parameter_source("schema_registry")
-            if source is ParameterSource.COMMANDLINE:
-                raise click.UsageError("--schema-registry needs --schema or --key-schema")
-            return function(schemas=None, **others)
-        schemas = SchemaChoice(
-            key_subject=f"{topic}-key" if has_key_schema else None,
-            value_subject=subject,
+        is_named = subject is not None or schema_version is not None or message is not None
+        if has_schema is False and is_named:
+            raise click.UsageError(
+                "--no-schema cannot be combined with a subject, version or message"
+            )
+        if has_schema is False:
+            has_key_schema = bool(has_key_schema)
+        keys = key_choice(topic, schema_registry, has_schema=has_key_schema)
+        schemas = replace(
+            keys,
+            value_subject=None if has_schema is False else subject or f"{topic}-value",
             version=schema_version,
             message=message,
-            registry_url=schema_registry,
+            implied=keys.implied.union(["value"] if has_schema is None and not is_named else []),
         )
         return function(schemas=schemas, **others)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
+from typing import Final
 
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -12,10 +13,33 @@ from ottla.cli.records.line_records import Encode
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
-from ottla.client.schemas.errors import SchemaNotFoundError
+from ottla.client.schemas.errors import (
+    NoSchemaRegistryError,
+    SchemaNotFoundError,
+    SchemaRegistryError,
+)
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.schemas.codec.framing import ID_HEADERS, Part
+from ottla.schemas.codec.framing import ID_HEADERS, Part, frame_of
+
+_OPT_OUTS: Final = {"key": "--no-key-schema", "value": "--no-schema"}
+
+
+async def without_missing(choice: SchemaChoice, connection: Connection) -> SchemaChoice:
+    """Return the choice without the implied parts whose subjects do not exist."""
+    missing = set[str]()
+    registry = open_registry(connection, choice.registry_url)
+    for part in choice.implied:
+        try:
+            await registry.version(choice.subjects[part])
+        except (SchemaNotFoundError, NoSchemaRegistryError):
+            missing.add(part)
+        except SchemaRegistryError as error:
+            raise CommandError(
+                f"cannot determine whether subject {choice.subjects[part]!r} exists: {error}; to "
+                f"use {part}s unchanged, specify {_OPT_OUTS[part]}"
+            ) from error
+    return choice.without_implied(missing)
 
 
 async def load_encoding(
@@ -26,24 +50,31 @@ async def load_encoding(
     encoder = partial(_encoder, registry)
     key = await encoder("key", choice.key_subject)
     value = await encoder("value", choice.value_subject, choice.version, choice.message)
-    # A copied header would outrank the new prefix.
-    outdated = {ID_HEADERS[each.part] for each in (key, value) if each is not None}
 
     def encode(record: InputRecord) -> InputRecord:
-        return record._replace(
-            key=record.key if key is None or record.key is None else key.encode(record.key),
-            value=(
-                record.value
-                if value is None or record.value is None
-                else value.encode(record.value)
-            ),
-            headers=tuple(header for header in record.headers if header[0] not in outdated),
-        )
+        for each in filter(None, (key, value)):
+            record = _encoded(record, each, is_implied=each.part in choice.implied)
+        return record
 
     if value is None or not has_columns:
         return encode, {}
     schema = await registry.resolved(value.registered.id)
     return encode, await asyncio.to_thread(column_types, schema, choice.message)
+
+
+def _encoded(record: InputRecord, encoder: JsonEncoder, *, is_implied: bool) -> InputRecord:
+    part = encoder.part
+    content = record.key if part == "key" else record.value
+    if is_implied and frame_of(content, record.headers, part):
+        return record
+    try:
+        content = None if content is None else encoder.encode(content)
+    except ValueError as error:
+        remedy = f"; correct it, or specify {_OPT_OUTS[part]} to use it unchanged" * is_implied
+        raise ValueError(f"{error}{remedy}") from None
+    # A copied header would outrank the new prefix.
+    record = record._replace(headers=tuple(h for h in record.headers if h[0] != ID_HEADERS[part]))
+    return record._replace(key=content) if part == "key" else record._replace(value=content)
 
 
 async def _encoder(

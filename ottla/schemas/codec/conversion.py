@@ -1,9 +1,10 @@
-"""Converts the bodies of records to JSON, in turns of bounded time and size."""
+"""Converts between the bodies of records and JSON, in turns of bounded time and size."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -24,6 +25,24 @@ class Converted(Struct, array_like=True, gc=False):
 
     json: bytes | None
     problem: str = ""
+
+
+class Encoded(Struct, array_like=True, gc=False):
+    """The body of a frame, or why the JSON has none."""
+
+    body: bytes | None
+    problem: str = ""
+
+
+def encoded(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:
+    """Return the body for the JSON of a key or a value."""
+    try:
+        return Encoded(codec.from_json(text))
+    except SchemaMismatchError as error:
+        if is_key:  # A string needs no quotes here.
+            with suppress(SchemaMismatchError, UnicodeDecodeError):
+                return Encoded(codec.encode(text.decode()))
+        return Encoded(None, str(error))
 
 
 class JsonConverter:
