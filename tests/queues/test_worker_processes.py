@@ -152,13 +152,11 @@ def test_worker_with_tls_and_a_login_explains_each_missing_permission(tmp_path, 
     ):
         admin.set_password("bob", PASSWORD)
         allow(ResourceType.TOPIC, Operation.READ)
-        with pytest.raises(GroupAuthorizationError, match=r"does not exist, and .* may not create"):
+        with pytest.raises(GroupAuthorizationError, match="may not check or complete"):
             worker().start()
         admin.create_queue("jobs")
-        with pytest.raises(GroupAuthorizationError):
+        with pytest.raises(GroupAuthorizationError, match="grant DESCRIBE_CONFIGS"):
             worker().start()
-        assert "cannot be checked" in caplog.text
-        caplog.clear()
         allow(ResourceType.GROUP, Operation.READ)
         allow(ResourceType.GROUP, Operation.DESCRIBE_CONFIGS)
         with worker(), Producer(**ann) as producer:

@@ -237,8 +237,6 @@ def member(topic: str, login: dict[str, object]) -> Consumer:
     return Consumer(
         topic,
         group_id=topic,
-        auto_offset_reset="earliest",
-        isolation_level="read_committed",
         **login,
     )
 
