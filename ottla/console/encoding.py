@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
+from ottla.client.admin.key_sample import shows_schema
+from ottla.client.schemas.errors import (
+    NoSchemaRegistryError,
+    SchemaNotFoundError,
+    SchemaRegistryAccessError,
+)
 from ottla.console.page import Page
 from ottla.model.errors import InvalidRequestError
 from ottla.schemas.codec.framing import Part, prefix_of
@@ -16,6 +21,10 @@ async def encoded_for(page: Page, topic: str, part: Part, text: bytes | None) ->
     try:
         latest = await registry.version(subject)
     except (SchemaNotFoundError, NoSchemaRegistryError):
+        return text
+    except SchemaRegistryAccessError:
+        if await shows_schema(await page.admin(), topic, part):
+            raise
         return text
     schema = await registry.resolved(latest.id)
     found = await page.clients.worker.encode(schema, text, is_key=part == "key")

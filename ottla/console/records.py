@@ -12,6 +12,7 @@ from starlette.responses import Response
 
 from ottla.console.columns import ListedColumns
 from ottla.console.commands import selection_commands
+from ottla.console.encoding import encoded_for
 from ottla.console.key_partition import partition_of
 from ottla.console.key_search import KeySearch, search_index
 from ottla.console.markup import Matches, matches_of
@@ -127,6 +128,9 @@ async def send_record(page: Page) -> Response:
     form, topic = await page.form(), (await page.shown_topic()).name
     value = None if form.get("deletes") else form.get("value", "").replace("\r\n", "\n").encode()
     key = form["key"].encode() if form.get("key") else None
+    if not form.get("unchanged"):
+        key = await encoded_for(page, topic, "key", key)
+        value = await encoded_for(page, topic, "value", value)
     headers = _headers(form.get("headers", ""))
     if given := form.get("partition", "").strip():
         partition: int | None = number_in("partition", given)

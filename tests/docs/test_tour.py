@@ -46,7 +46,7 @@ EXPECTED = {
     "ottla consume logins --follow": r"\A\Z",
     """echo '{"type": "record", "name": "Sale", "fields": [{"name": "total", "type": "int"}]}' """
     "| ottla schema register sales-value - --type avro": r"version 1",
-    r"""printf '{"total": 30}\n{"total": 12}\n' | ottla produce sales --schema""": r"2 records",
+    r"""printf '{"total": 30}\n{"total": 12}\n' | ottla produce sales""": r"2 records",
     "ottla sql 'select sum(total) from sales'": r"\A42\n",
     "ottla topic create seats --config key.index=true": r"created topic seats",
     "ottla key put seats a1 alice --if-absent": r"\A0\n",

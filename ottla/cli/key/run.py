@@ -186,7 +186,7 @@ class KeyCommand:
             keys = [_from_hex(text) if self._is_hex else os.fsencode(text) for text in texts]
         records = [InputRecord(value, key, headers, None, None) for key in keys]
         schemas = self._schemas.without_implied(["value"] if value is None else [])
-        self._schemas = await without_missing(schemas, self._connection)
+        self._schemas = await without_missing(schemas, self._connection, self._topic)
         if not self._schemas.subjects:
             return records
         encode, _ = await load_encoding(self._schemas, self._connection, has_columns=False)

@@ -13,9 +13,12 @@ from ottla.cli.records.line_records import Encode
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.key_sample import shows_schema
 from ottla.client.schemas.errors import (
     NoSchemaRegistryError,
     SchemaNotFoundError,
+    SchemaRegistryAccessError,
     SchemaRegistryError,
 )
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
@@ -25,16 +28,21 @@ from ottla.schemas.codec.framing import ID_HEADERS, Part, frame_of
 _OPT_OUTS: Final = {"key": "--no-key-schema", "value": "--no-schema"}
 
 
-async def without_missing(choice: SchemaChoice, connection: Connection) -> SchemaChoice:
+async def without_missing(choice: SchemaChoice, connection: Connection, topic: str) -> SchemaChoice:
     """Return the choice without the implied parts whose subjects do not exist."""
     missing = set[str]()
     registry = open_registry(connection, choice.registry_url)
-    for part in choice.implied:
+    for part in filter(choice.implied.__contains__, ID_HEADERS):
         try:
             await registry.version(choice.subjects[part])
         except (SchemaNotFoundError, NoSchemaRegistryError):
             missing.add(part)
         except SchemaRegistryError as error:
+            if isinstance(error, SchemaRegistryAccessError):
+                async with Admin(connection.servers, **connection.options()) as admin:
+                    if not await shows_schema(admin, topic, part):
+                        missing.add(part)
+                        continue
             raise CommandError(
                 f"cannot determine whether subject {choice.subjects[part]!r} exists: {error}; to "
                 f"use {part}s unchanged, specify {_OPT_OUTS[part]}"

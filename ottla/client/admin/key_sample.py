@@ -2,10 +2,25 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import read_pieces
+from ottla.model.errors import OttlaError
 from ottla.record.records import Record, iterate_records
+from ottla.schemas.codec.framing import Part, frame_of
+
+
+async def shows_schema(admin: Admin, topic: str, part: Part) -> bool:
+    """Return whether a recent record names a schema, for a user whom the registry rejects.
+
+    The registry needs a login as soon as any listener does, so that user may still write.
+    """
+    with suppress(OttlaError):
+        if record := await recent_record(admin, topic):
+            return frame_of(getattr(record, part), record.headers, part) is not None
+    return False
 
 
 async def recent_record(admin: Admin, topic: str) -> Record | None:
