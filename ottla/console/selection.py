@@ -75,8 +75,7 @@ async def selection_of(page: Page) -> Selection:
     begins = await _begins(logs, bounds, asked["from"], wanted.since_ms)
     ends = {each: bounds[each].stop for each in begins}
     if not asked["uncommitted"]:
-        pieces = await admin.read(ends, committed=True, bytes_max=1)
-        ends = {each: min(end, pieces[each].last_stable_offset) for each, end in ends.items()}
+        ends = {each: min(at, ends[each]) for each, at in (await logs.stable_ends(ends)).items()}
     return Selection(
         topic=topic,
         logs=logs,

@@ -62,13 +62,13 @@ def test_record_is_written_and_sent_to_another_topic(page: Page, cluster: OttlaC
     form.get_by_label("Value", exact=True).fill(json.dumps({"a": [1, 2]}))
     form.get_by_label("Headers").fill("source=browser")
     page.get_by_role("button", name="Produce").click()
-    page.get_by_text("partition 0, offset 0").click()
+    page.get_by_role("link", name="Open it").click()
 
     page.get_by_text('"a": [').wait_for()
     page.get_by_label("To topic").fill(other)
     page.get_by_role("button", name="Send again").click()
     page.get_by_role("button", name=f"Send to {other}").click()
-    page.get_by_text("partition 0, offset 0").click()
+    page.get_by_role("link", name="Open it").click()
 
     page.wait_for_url(f"**/{other}/records/0/0")
     assert "browser" in page.locator("main").inner_text()
@@ -115,6 +115,11 @@ def test_times_are_shown_and_typed_in_the_chosen_zone(chromium, cluster: OttlaCl
         page.get_by_label("Until").fill("2024-01-01 20:59")
         page.keyboard.press("Enter")
         page.get_by_text("No record matches.").wait_for()
+        page.get_by_label("From").fill("2024-1-1 9:00")
+        page.get_by_label("Until").fill("2024-01-02 9:00")
+        page.keyboard.press("Enter")
+        page.get_by_text("1 record matches.").wait_for()
+        assert page.get_by_label("From").input_value() == "2024-01-01T09:00+09:00"
 
         page.get_by_role("button", name="Local time").click()
         page.goto(f"/topics/{topic}/records")

@@ -140,7 +140,7 @@ def test_records_of_one_key_are_in_order_and_show_their_parts(shell: Shell) -> N
 @pytest.fixture(scope="module")
 def ten(shell: Shell) -> str:
     """A topic with the records 0 to 9, at offsets and times of the same number."""
-    shell.output("topic", "create", "ten", "--partitions", "1")
+    shell.output("topic", "create", "ten", "--partitions", "1", "--config", "retention.ms=-1")
     records = [json.dumps({"value": str(n), "timestamp_ms": 1_000_000 + n}) for n in range(10)]
     shell.output("produce", "ten", "--json", stdin="\n".join(records).encode())
     return "ten"

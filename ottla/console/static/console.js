@@ -47,8 +47,9 @@ showZone();
 // A time typed without a zone means the zone in which times are shown, not the broker's.
 document.addEventListener("submit", ({ target }) => {
   for (const input of target.querySelectorAll("[data-time]")) {
-    const typed = /^(\d{4}-\d\d-\d\d)(?:[T ](\d?\d)(:\d\d(?::[\d.]+)?))?$/.exec(input.value.trim());
-    const text = typed && `${typed[1]}T${(typed[2] ?? "").padStart(2, "0")}${typed[3] ?? ":00"}`;
+    const typed = /^(\d{4})-(\d\d?)-(\d\d?)(?:[T _](\d\d?)(:\d\d(?::[\d.]+)?)?)?$/i.exec(input.value.trim());
+    const two = (part) => (typed[part] ?? "").padStart(2, "0");
+    const text = typed && `${typed[1]}-${two(2)}-${two(3)}T${two(4)}${typed[5] ?? ":00"}`;
     if (text && !Number.isNaN(Date.parse(text))) input.value = text + offsetOf(new Date(text)).text;
   }
 });
