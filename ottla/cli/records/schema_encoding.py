@@ -25,14 +25,14 @@ from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.schemas.codec.framing import ID_HEADERS, Part, frame_of
 
-_OPT_OUTS: Final = {"key": "--no-key-schema", "value": "--no-schema"}
+_OPT_OUTS: Final[dict[Part, str]] = {"key": "--no-key-schema", "value": "--no-schema"}
 
 
 async def without_missing(choice: SchemaChoice, connection: Connection, topic: str) -> SchemaChoice:
     """Return the choice without the implied parts whose subjects do not exist."""
     missing = set[str]()
     registry = open_registry(connection, choice.registry_url)
-    for part in filter(choice.implied.__contains__, ID_HEADERS):
+    for part in (each for each in _OPT_OUTS if each in choice.implied):
         try:
             await registry.version(choice.subjects[part])
         except (SchemaNotFoundError, NoSchemaRegistryError):
