@@ -178,16 +178,9 @@ def console(
                 return PlainTextResponse(f"{refused}\n", 403, headers=dict(HEADERS))
             if changes and not is_form(request.headers, await request.body()):
                 return PlainTextResponse(_NO_FORM, 415, headers=dict(HEADERS))
-            began_s = time.process_time()
-            user = user_of(request)
-            page = Page(request, clients=clients, user=user, templates=templates)
-            needs_login = needs_user and not user.username and handler is not log_out
-            respond = partial(_answered, page, log_in if needs_login else handler)
-            key = await page.form_key() if changes else None
-            response = await (clients.forms.once(key, respond) if key else respond())
-            response.headers.update(HEADERS)
-            response.headers[PAUSE_HEADER] = str(page_pause_ms(time.process_time() - began_s))
-            return response
+            page = Page(request, clients=clients, user=user_of(request), templates=templates)
+            needs_login = needs_user and not page.user.username and handler is not log_out
+            return await _served(page, log_in if needs_login else handler, changes=changes)
 
         return Route(path, answer, methods=["POST"] if changes else ["GET"])
 
@@ -248,6 +241,15 @@ def _transport_of(request: Request) -> Transport:
         is_encrypted=request.scope["scheme"] == "https",
         has_certificate=bool(tls.get("client_cert_chain")),
     )
+
+
+async def _served(page: Page, handler: Handler, *, changes: bool) -> Response:
+    began_s, respond = time.process_time(), partial(_answered, page, handler)
+    key = await page.form_key() if changes else None
+    response = await (page.clients.forms.once(key, respond) if key else respond())
+    response.headers.update(HEADERS)
+    response.headers[PAUSE_HEADER] = str(page_pause_ms(time.process_time() - began_s))
+    return response
 
 
 async def _answered(page: Page, handler: Handler) -> Response:

@@ -192,6 +192,7 @@ def with_owners(names):
 @pytest.mark.parametrize(("name", "owner"), with_owners(WRITERS))
 async def test_records_are_stored_no_faster_than_the_quota_allows(broker, name, throttled):
     """The client sends three records at once, so a delay of only the responses does not do."""
+    offsets_per_write = max(1, await end_offset(broker, throttled))  # a transaction has a marker
     entrance, began_s = ENTRANCES[name], time.monotonic()
 
     async def write_three():
@@ -202,7 +203,7 @@ async def test_records_are_stored_no_faster_than_the_quota_allows(broker, name, 
         return await asyncio.gather(*writes)
 
     writing = asyncio.create_task(write_three())
-    while not writing.done() and await end_offset(broker, throttled) < 4:  # noqa: ASYNC110
+    while not writing.done() and await end_offset(broker, throttled) <= 3 * offsets_per_write:  # noqa: ASYNC110
         await asyncio.sleep(0.01)
     stored_after_s = time.monotonic() - began_s
 

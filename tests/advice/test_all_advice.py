@@ -33,6 +33,8 @@ MENTIONS = {
     ("cli/main.py", "up"),  # which it removes from the errors on a server
     ("cli/server/local_cluster_plan.py", "up"),
     ("cli/server/secure.py", "up"),
+    ("console/templates/login.html", "server plan"),
+    ("console/templates/login.html", "up --secure"),
     ("controller/features.py", "cluster finish-upgrade"),
     ("security/certificates.py", "certs create"),
     ("security/expiry.py", "certs create"),

@@ -58,3 +58,12 @@ def test_change_of_user_makes_the_browser_ask_for_a_password(page):
 
     page.goto("/topics")
     assert page.locator("header .user").count() == 0
+
+
+@pytest.mark.usefixtures("users")
+def test_header_of_a_user_fits_a_telephone(page):
+    page.set_viewport_size({"width": 400, "height": 800})
+    page.goto("/topics")
+    log_in(page, "ann")
+
+    assert page.evaluate("document.documentElement.scrollWidth") == 400
