@@ -15,7 +15,7 @@ from quixstreams import Application as QuixApplication
 from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.windows.session import SessionWindow
 from quixstreams.dataframe.windows.time_based import FixedTimeWindow
-from quixstreams.kafka import ConnectionConfig
+from quixstreams.kafka import ConnectionConfig, Producer
 from quixstreams.models import (
     JSONSerializer,
     SchemaRegistryClientConfig,
@@ -31,6 +31,7 @@ from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
+from ottla.streams.producer import CheckedProducer
 from ottla.streams.progress import Progress
 from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
@@ -150,6 +151,12 @@ class Application(QuixApplication):
             with_key_index(config) if key_index else config,
             timestamp_extractor,
         )
+
+    def get_producer(self, transactional: bool = False) -> Producer:  # noqa: FBT001, FBT002
+        """Return a producer. Its ``flush``, ``with`` block or commit raises if records fail."""
+        if transactional:
+            return super().get_producer(transactional=True)
+        return CheckedProducer(self.config.broker_address, self.config.producer_extra_config)
 
     def final(self, window: FixedTimeWindow | SessionWindow) -> StreamingDataFrame:
         """Return the results of a window when its time is over, also if nothing more comes.

@@ -80,15 +80,16 @@ def test_check_has_a_status_for_each_outcome_and_registers_nothing(user, subject
     assert len(document(user, "list", subject)) == 2
 
 
-@pytest.mark.parametrize("command", ["check", "register"])
-def test_added_logical_type_is_a_warning_and_fails_only_with_strict(user, subject, command):
+def test_added_logical_type_fails_unless_it_is_forced(user, subject):
     day = {"type": "int", "logicalType": "date"}
     Path("dated.avsc").write_text(record(id={"type": day}).text)
-    arguments, what = ("schema", command, subject, "dated.avsc"), "Order.id: old values of"
 
-    assert what in user.run(*arguments, "--strict", status=3)
+    for command in ("check", "register"):
+        said = user.run("schema", command, subject, "dated.avsc", status=3)
+        assert "Order.id: old values of" in said
     assert len(document(user, "list", subject)) == 2
-    assert f"warning: {what}" in user.run(*arguments)
+    user.run("schema", "register", subject, "dated.avsc", "--force")
+    assert len(document(user, "list", subject)) == 3
 
 
 def test_subject_level_decides_what_is_registered(user, subject):

@@ -22,7 +22,7 @@ from confluent_kafka.serialization import SerializationContext  # noqa: E402
 from quixstreams.models import SerializationError  # noqa: E402
 from quixstreams.models.serializers.avro import AvroSerializer  # noqa: E402
 
-from ottla.client import blocking  # noqa: E402
+from ottla.client import NewTopic, RecordsFailedError, blocking  # noqa: E402
 from ottla.testing.broker_process import BrokerProcess  # noqa: E402
 from ottla.v1.topics_pb2 import DescribeTopicsResponse  # noqa: E402
 
@@ -177,3 +177,12 @@ def test_json_keeps_large_integers_and_rejects_infinity(broker, topic, tmp_path)
     assert defined.serialize(value={"celsius": None}).value == b'{"celsius":null}'
     with pytest.raises(SerializationError, match="field celsius: JSON has no inf"):
         defined.serialize(value={"celsius": float("inf")})
+
+
+def test_producer_of_an_application_raises_for_a_rejected_record(broker, topic, tmp_path):
+    app = Application(broker.kafka_address, consumer_group=topic, state_dir=tmp_path)
+    with blocking.Admin(broker.grpc_address) as admin:
+        admin.create_topics([NewTopic(f"{topic}-keyed", configs={"cleanup.policy": "compact"})])
+
+    with pytest.raises(RecordsFailedError, match="1 of the records"), app.get_producer() as sender:
+        sender.produce(f"{topic}-keyed", b"without a key")

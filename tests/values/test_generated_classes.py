@@ -48,7 +48,7 @@ def assert_alike(read, sent):
         pairs = zip(read, sent, strict=True)
     else:
         pairs = []
-        if read != sent and not (isinstance(sent, set) and sent == set(read)):
+        if read != sent and not (isinstance(sent, set | frozenset) and sent == set(read)):
             assert_same(read, sent)
     for pair in pairs:
         assert_alike(*pair)

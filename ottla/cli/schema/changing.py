@@ -15,7 +15,6 @@ from ottla.cli.schema.files import InvalidSchemaFileError, SchemaFile
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
     SchemaNotFoundError,
-    SchemaRegistryAccessError,
     SchemaRegistryError,
 )
 from ottla.client.schemas.listing import version_numbers
@@ -23,7 +22,7 @@ from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
 from ottla.model.registry import Code
 from ottla.model.wording import counted, named
 from ottla.schemas.checks import added_logical_types
-from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
+from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import CompatibilityLevel, Reference, Schema, SchemaType, check_size
 
 
@@ -39,7 +38,7 @@ def register(
     file: SchemaFile,
     *,
     normalize: bool,
-    strict: bool,
+    force: bool,
     as_json: bool,
 ) -> None:
     """Register a schema, and print its version and id."""
@@ -50,8 +49,9 @@ def register(
             schema = await _with_references(registry, schema_type, text, file)
             with suppress(SchemaNotFoundError):
                 return await registry.look_up(subject, schema, normalize=normalize), False
-            if reasons := await _warn(registry, subject, schema, "latest", strict=strict):
-                raise IncompatibleSchemaFileError(printable(f"{file.name}: {'; '.join(reasons)}"))
+            if not force and (reasons := await _narrowings(registry, subject, schema, "latest")):
+                problem = f"{file.name}: {'; '.join(reasons)}; if all old values fit, add --force"
+                raise IncompatibleSchemaFileError(printable(problem))
             await registry.register(subject, schema, normalize=normalize)
             return await registry.look_up(subject, schema, normalize=normalize), True
 
@@ -69,7 +69,6 @@ def check(
     file: SchemaFile,
     *,
     version: int | str | None,
-    strict: bool,
     as_json: bool,
 ) -> None:
     """Print whether a schema is compatible, and why not."""
@@ -85,7 +84,7 @@ def check(
                 if version is not None or error.error_code != Code.SUBJECT_NOT_FOUND:
                     raise
                 reasons = []
-            reasons += await _warn(registry, subject, schema, version or "latest", strict=strict)
+            reasons += await _narrowings(registry, subject, schema, version or "latest")
         try:
             return reasons, bool(await registry.versions(subject))
         except SchemaNotFoundError:
@@ -107,24 +106,17 @@ def check(
         raise click.exceptions.Exit(IncompatibleSchemaFileError.exit_code)
 
 
-async def _warn(
-    registry: SchemaRegistry, subject: str, schema: Schema, version: int | str, *, strict: bool
+async def _narrowings(
+    registry: SchemaRegistry, subject: str, schema: Schema, version: int | str
 ) -> list[str]:
-    """Print what a registry accepts although it is doubtful; with ``strict``, return it instead."""
+    """Return the changes that a registry accepts although old records may become unreadable."""
     if schema.type is not SchemaType.AVRO:
         return []
     try:
         earlier = await registry.resolved((await registry.version(subject, version)).id)
-        found = added_logical_types(await registry.resolve(schema), earlier)
+        return added_logical_types(await registry.resolve(schema), earlier)
     except (SchemaNotFoundError, InvalidSchemaError):  # which the registry reports, if it matters
         return []
-    except (SchemaLibraryMissingError, SchemaRegistryAccessError):
-        if strict:
-            raise
-        return []
-    for each in () if strict else found:
-        say(printable(f"warning: {each}"))
-    return found if strict else []
 
 
 async def _with_references(

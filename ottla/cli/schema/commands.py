@@ -71,11 +71,6 @@ def _registry_options(function: Callable[..., R]) -> Callable[..., R]:
     return schema_registry_option(connection_options(with_registry))
 
 
-_strict_option = click.option(
-    "--strict",
-    is_flag=True,
-    help="Also reject an Avro schema that adds a logical type to existing values.",
-)
 _type_option = click.option(
     "--type",
     "schema_type",
@@ -173,7 +168,11 @@ def show(
 @_type_option
 @_reference_option
 @click.option("--normalize", is_flag=True, help="Register the schema's normal form.")
-@_strict_option
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Accept an Avro logical type for existing values, which may not fit it.",
+)
 @json_option
 @_registry_options
 def register(
@@ -184,7 +183,7 @@ def register(
     schema_type: str | None,
     references: Sequence[tuple[str, str, int | str]],
     normalize: bool,
-    strict: bool,
+    force: bool,
     as_json: bool,
 ) -> None:
     """Add the schema in FILE to SUBJECT, if it is new.
@@ -194,9 +193,7 @@ def register(
     from ottla.cli.schema import changing  # noqa: PLC0415 -- brings gRPC along
 
     source = SchemaFile(file, schema_type, references)
-    changing.register(
-        registry, subject, source, normalize=normalize, strict=strict, as_json=as_json
-    )
+    changing.register(registry, subject, source, normalize=normalize, force=force, as_json=as_json)
 
 
 @schema.command
@@ -210,7 +207,6 @@ def register(
     metavar="N",
     help="Compare only with this version.  [default: those that the subject's level requires]",
 )
-@_strict_option
 @json_option
 @_registry_options
 def check(
@@ -221,7 +217,6 @@ def check(
     schema_type: str | None,
     references: Sequence[tuple[str, str, int | str]],
     version: int | str | None,
-    strict: bool,
     as_json: bool,
 ) -> None:
     """Check that FILE is valid and compatible with SUBJECT.
@@ -237,7 +232,7 @@ def check(
     from ottla.cli.schema import changing  # noqa: PLC0415 -- brings gRPC along
 
     source = SchemaFile(file, schema_type, references)
-    changing.check(registry, subject, source, version=version, strict=strict, as_json=as_json)
+    changing.check(registry, subject, source, version=version, as_json=as_json)
 
 
 @schema.command

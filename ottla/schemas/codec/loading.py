@@ -8,16 +8,15 @@ schema, those come from the subject's other versions, which every step here has 
 newest first. A part that cannot be read fails only for the records that have it.
 
 A later version may narrow a scalar, such as from a string to a UUID, and still be compatible. An
-old value that the narrower type cannot hold then arrives as it was written, with a warning.
+old value that the narrower type cannot hold is then a mismatch, unless the class declares both.
 """
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from decimal import Decimal
-from functools import cache, partial
+from functools import partial
 from types import NoneType
 from typing import Any, Final, TypeAlias
 from uuid import UUID
@@ -57,9 +56,6 @@ _Step: TypeAlias = tuple[str, str, Convert, Convert]
 _PLAIN: Final = shapes.Anything()
 _ABSENT: Final = object()
 _CONVERSION_ERRORS: Final = (ValueError, TypeError, ArithmeticError)
-_TEXT: Final = (str, bytes)
-
-_log = logging.getLogger("ottla.values")
 
 
 def loader(
@@ -70,7 +66,7 @@ def loader(
     ``rivals`` name the records and enums that the writer could have chosen instead. Raises
     :exc:`VersionsNeededError` if ``versions`` is ``None``, and they might supply something.
     """
-    builder = _Loaders(has_versions=versions is not None)
+    builder = _Loaders()
     load = builder.of(shape, written, tuple(versions or ()), rivals)
     while builder.pending:
         builder.pending.pop()()
@@ -80,8 +76,7 @@ def loader(
 
 
 class _Loaders:
-    def __init__(self, *, has_versions: bool) -> None:
-        self._has_versions = has_versions
+    def __init__(self) -> None:
         self.has_gaps = False
         self._omissions = 0
         """Counts the fields that may be left out of their record."""
@@ -91,20 +86,6 @@ class _Loaders:
 
     def of(
         self, shape: Shape, written: Type, others: Others = (), rivals: Collection[str] = ()
-    ) -> Convert:
-        load = self._strictly(shape, written, others, rivals)
-        if not isinstance(written, Single) or not _may_be_narrowed(shape, written):
-            return load
-        if not self._has_versions:
-            return _first([load, _ask_for_versions])
-        narrower = (each for each in _counterparts(written, others) if _narrows(each, written))
-        members = shapes.members_of(shape)
-        if all(fit(member, each)[0] > Fit.SIMILAR for each in narrower for member in members):
-            return load
-        return _first([load, _as_written(shape, written)])
-
-    def _strictly(
-        self, shape: Shape, written: Type, others: Others, rivals: Collection[str] = ()
     ) -> Convert:
         if isinstance(shape, shapes.Wrapper):
             return _chain(self.of(shape.inner, written, others, rivals), _checked(shape.wrap))
@@ -201,7 +182,7 @@ class _Loaders:
         if len(best) > 1 and all(each in classes for each in best):
             return _only_one([self.of(each, written, others) for each in best], written)
         tried = best if ranked[0][0][0] is Fit.EXACT else [each for _, each in ranked]
-        return _first([self._strictly(each, written, others) for each in tried])
+        return _first([self.of(each, written, others) for each in tried])
 
     def _by_tag(
         self,
@@ -522,43 +503,6 @@ def _cast_to(other: Type) -> Convert:
         return raw
 
     return _checked(decimal)
-
-
-def _narrows(other: Type, written: Single) -> bool:
-    """Whether another version's type takes the data of ``written``, but maybe not all of it."""
-    if isinstance(other, Single) and other.base and {other.raw, written.raw} <= set(_TEXT):
-        return other.name != written.name
-    return _reads(other, written) and type_name(other) != written.name
-
-
-def _may_be_narrowed(shape: Shape, written: Single) -> bool:
-    """Whether a reader may reject some values, and can take others instead; pydantic cannot."""
-    return (
-        written.raw in (int, *_TEXT)
-        and isinstance(shape, shapes.Scalar | shapes.Choice | shapes.Either)
-        and not shape.in_pydantic
-        and all(fit(each, written)[0] is not Fit.EXACT for each in shapes.members_of(shape))
-    )
-
-
-def _ask_for_versions(_: object) -> object:
-    raise VersionsNeededError
-
-
-def _as_written(shape: Shape, written: Single) -> Convert:
-    @cache
-    def warn_once() -> None:
-        _log.warning(
-            "a value of the type %s, from another version of its schema, is not a valid %s, and is "
-            "read as it was written; add %s to the field's annotation. This is logged once",
-            *(written.name, _described(shape), written.python.__name__),
-        )
-
-    def load(raw: object) -> object:
-        warn_once()
-        return written.plain(raw)
-
-    return load
 
 
 def _fit(shape: Shape, written: Type, names: list[str], others: Others) -> tuple[Fit, int]:

@@ -189,6 +189,8 @@ class _Review:
             raise _contradiction(sent)
 
     def _unequal(self, place: _Place, sent: Any, read: Any) -> None:
+        if _is_rounded_to_another_member(place, sent, read):
+            raise changed(sent, read)
         if not self._is_json and _is_stored_form(sent, read):
             return
         if place.has_serializer and not isinstance(sent, str | bytes):
@@ -196,8 +198,7 @@ class _Review:
         if type(sent) is type(read) or (isinstance(sent, Enum) and isinstance(read, Enum)):
             raise changed(sent, read)
         if isinstance(sent, _NUMBERS) and isinstance(read, _NUMBERS):
-            is_declared = any(shapes.declares(each, sent) for each in place.declared)
-            if not _is_near(sent, read) or (is_declared and str(sent) != str(read)):
+            if not _is_near(sent, read):
                 raise changed(sent, read)
         elif not any(isinstance(each, shapes.Anything) for each in place.declared):
             _review_other_type(place, sent, read)
@@ -214,6 +215,14 @@ def _check_null_for(place: _Place, sent: float, read: object) -> None:
 def _contradiction(sent: object) -> SchemaMismatchError:
     remedy = "declare the field optional" if sent is None else "convert it"
     return SchemaMismatchError(f"{_kind(sent)} contradicts the annotation; {remedy}")
+
+
+def _is_rounded_to_another_member(place: _Place, sent: object, read: object) -> bool:
+    """A union declares this number's own type, so rounding it is not what the class asks for."""
+    are_numbers = isinstance(sent, _NUMBERS) and isinstance(read, _NUMBERS)
+    if not are_numbers or type(sent) is type(read) or str(sent) == str(read):
+        return False
+    return not place.has_serializer and any(shapes.declares(each, sent) for each in place.declared)
 
 
 def _is_stored_form(sent: Any, read: Any) -> bool:
