@@ -6,7 +6,7 @@ batch counts as committed, and loses its producer id, as in the restore of one t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from hashlib import sha256
 from itertools import repeat
@@ -23,6 +23,7 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.selection import Selection
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
+from ottla.config.quoted_keys import marked
 from ottla.config.topic_settings import canonical_values
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId
@@ -32,7 +33,7 @@ from ottla.model.wording import as_time, counted, named, plural
 from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import batches_in, only_offsets
 from ottla.storage.chunks.chunk import Chunk, StoredFile
-from ottla.storage.chunks.description import DescribedTopic
+from ottla.storage.chunks.description import DescribedTopic, Description
 from ottla.storage.uuid_text import uuid_to_text
 
 _NO_FILE: Final = StoredFile(name="", size_bytes=0, crc32c=0)
@@ -85,8 +86,9 @@ class ArchiveSelection(Selection):
             topics=tuple(self.topics),
             has_whole_commits=True,
         )
+        described = with_key_marks(self._description, [each for each, _ in found])
         self.metadata = source_metadata(
-            replace(self._description, time_ms=time_ms, topics=tuple(each for each, _ in found)),
+            replace(self._description, time_ms=time_ms, topics=described),
             self._registry or EMPTY_REGISTRY,
             {each.name: list(map(self._last_epoch, each.partitions)) for each in self.topics},
         )
@@ -313,3 +315,12 @@ class ArchiveSelection(Selection):
             )
         if registry.schemas and self._topic is not None:
             yield "--topic restores no schemas; a restore with --data has them"
+
+
+def with_key_marks(
+    description: Description, topics: Sequence[DescribedTopic]
+) -> tuple[DescribedTopic, ...]:
+    """Mark all topics if the archive is from before marks, since any may have quoted keys."""
+    if description.has_key_marks:
+        return tuple(topics)
+    return tuple(replace(each, configs=marked(each.configs)) for each in topics)

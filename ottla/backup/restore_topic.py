@@ -28,8 +28,9 @@ from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
+from ottla.config.quoted_keys import has_plain_keys
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
-from ottla.config.topic_settings import RESTORE_INCOMPLETE, RESTORE_REPLACES
+from ottla.config.topic_settings import QUOTED_KEYS, RESTORE_INCOMPLETE, RESTORE_REPLACES
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (
@@ -222,6 +223,10 @@ def new_topic(admin: Admin, selection: Selection, name: str, more: Mapping[str, 
     source = selection.metadata.image.topics[topic.name].partitions[0]
     replicas = len(source.replicas) - len(source.adding_replicas)
     configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true", **more}
+    # The controller marks a restored topic, unless this vouches for its keys.
+    is_plain = has_plain_keys(configs, selection.metadata.image.metadata_level)
+    if configs.pop(QUOTED_KEYS.key, None) == "false" or is_plain:
+        configs[QUOTED_KEYS.key] = "false"
     brokers = session_of(admin).metadata.snapshot.brokers
     return NewTopic(name, len(topic.partitions), min(replicas, len(brokers)), configs)
 

@@ -52,6 +52,9 @@ class TopicLeaders:
 
     topic_id: bytes = b""
 
+    has_plain_keys: bool = False
+    """Whether the topic is known to have no keys in JSON's quotes."""
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterMetadata:
@@ -172,6 +175,7 @@ def _leaders(topic: topics_pb2.DescribeTopicsResponse.Topic, offset: int) -> Top
         tuple(each.offline_reason for each in described),
         topic.max_message_bytes,
         topic.topic_id,
+        topic.has_plain_keys,
     )
 
 

@@ -241,10 +241,6 @@ ACCESS_REFUSALS: Final = (
 can the routes of a proxy, whose HTTP status 404 arrives as an unsupported call."""
 
 
-class QuotedKeyWarning(UserWarning):
-    """A key such as a UUID is sent in JSON's quotes, so it is another key than its text."""
-
-
 def error_of_task(task: asyncio.Task[Any], client: str) -> OttlaError | None:
     """Return the error that ended a client's task, or ``None`` if it ended normally."""
     crash = None if task.cancelled() else task.exception()

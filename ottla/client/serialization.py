@@ -9,7 +9,6 @@ A value that would not arrive identical is left to :mod:`ottla.schemas.codec.sec
 from __future__ import annotations
 
 import json
-import warnings
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from enum import Enum
@@ -17,8 +16,7 @@ from functools import partial
 from types import NoneType, UnionType
 from typing import Any, Union, get_args, get_origin
 
-from ottla.client.errors import QuotedKeyWarning
-from ottla.client.settings import Deserializer, ProducerSettings, Serializer
+from ottla.client.settings import Deserializer, Serializer
 from ottla.model.errors import InvalidConfigError
 from ottla.record.builder import Headers
 from ottla.schemas.codec import shapes
@@ -56,28 +54,34 @@ def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes
         return _inexact_json(name, made, error)
 
 
-def key_bytes(key: object, settings: ProducerSettings) -> bytes | None:
-    """Serialize a key like :func:`to_bytes`; ``plain_keys`` decides on a JSON string's quotes."""
-    serializer = settings.key_serializer
+class QuotedKeyError(TypeError):
+    """The topic may have this key in the quoted form of earlier releases."""
+
+
+def key_bytes(
+    key: object, serializer: Serializer | None, topic: str, *, has_plain_keys: bool
+) -> bytes | None:
+    """Serialize a key like :func:`to_bytes`, but a JSON string, such as a UUID, without quotes.
+
+    Raises :exc:`QuotedKeyError` for such a key, unless the topic ``has_plain_keys``.
+    """
     if serializer is None and isinstance(key, str):
         return key.encode()
     if serializer is None and type(key) is bytes:
         return key
     made = to_bytes("key", key, serializer)
     is_json = serializer is None and not isinstance(key, bytes | bytearray | memoryview)
-    if not (is_json and made and made.startswith(b'"')) or settings.plain_keys is False:
+    if not (is_json and made and made.startswith(b'"')):
         return made
-    if settings.plain_keys:
-        text: str = json.loads(made)
-        return text.encode()
-    warnings.warn(
-        f"a key of type {type(key).__qualname__} is sent in JSON's quotes, so its text is another "
-        "key, which may be in another partition; set plain_keys=True to send the text, or "
-        "plain_keys=False if the topic already has such keys",
-        QuotedKeyWarning,
-        stacklevel=1,  # shown once for each type
-    )
-    return made
+    if not has_plain_keys:
+        raise QuotedKeyError(
+            f"topic {topic} may have keys of type {type(key).__qualname__} in JSON's quotes, as "
+            f"Ottla 0.7.0 sent them, and the text of {made.decode()} would be another key. If it "
+            "has, pass key_serializer=msgspec.json.encode. If not, pass the key as text, or finish "
+            f"any upgrade and run `ottla topic alter {topic} --config quoted.keys=false`"
+        )
+    text: str = json.loads(made)
+    return text.encode()
 
 
 def _inexact_json(name: str, content: object, rejection: Exception) -> bytes:

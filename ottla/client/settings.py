@@ -148,7 +148,6 @@ class ProducerOptions(SchemaOptions, total=False):
     key_schema: SchemaFormat
     value_schema: SchemaFormat
     declare_types: bool
-    plain_keys: bool | None
     allow_auto_create_topics: bool
 
 
@@ -414,12 +413,6 @@ class ProducerSettings(SchemaSettings):
     declare_types: bool = False
     """Whether a class or dictionary that is sent as JSON, without a schema or a serializer, gets a
     header that tells [tables](tables.md#writing) which of its strings are decimals, times or text.
-    """
-
-    plain_keys: bool | None = None
-    """Whether a [key](values.md#keys) such as a UUID, date or decimal is sent as its plain text, or
-    as a JSON string with quotes. The two forms are different keys. ``None``: with quotes, and with
-    a warning.
     """
 
     allow_auto_create_topics: bool = True

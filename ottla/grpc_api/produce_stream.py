@@ -42,6 +42,7 @@ from ottla.model.limits import (
     KAFKA_FRAME_TIME_MIN_MS,
     MIB,
 )
+from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.futures import may_go_unretrieved
@@ -93,7 +94,8 @@ async def begin_produce(
         parts, size_bytes = await decode_off_loop(structured_bytes, translate)
     else:
         parts, size_bytes = _to_append(request, NO_TIMESTAMP_MS)  # Batches have theirs.
-    acks, timeout_ms = request.acks, request.timeout_ms
+    acks = request.acks or (0 if request.skip_acks else ACKS_ALL)
+    timeout_ms = request.timeout_ms
     pending = service.begin_produce(parts, acks=acks, timeout_ms=timeout_ms)
     if pending is None:
         pending = await service.prepare_and_begin(parts, acks=acks, timeout_ms=timeout_ms)

@@ -45,6 +45,7 @@ async def add_topics(
             topic_id=result.topic.topic_id.bytes,
             internal=result.internal,
             max_message_bytes=result.max_message_bytes,
+            has_plain_keys=result.has_plain_keys,
         )
         async for part in paced(result.partitions, work):
             topic.partitions.add(

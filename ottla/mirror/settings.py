@@ -13,6 +13,7 @@ from ottla.config.topic_setting import split_list
 from ottla.config.topic_settings import (
     DELETION_PROTECTION,
     INT64_MAX,
+    QUOTED_KEYS,
     canonical_value,
     foreign_setting,
     topic_setting,
@@ -138,6 +139,7 @@ def settings_of_copy(settings: Iterable[SourceSetting]) -> CopySettings:
         for each in listed
         if (not each.is_default or each.key in _KEPT_DEFAULTS)
         and not each.key.startswith(("mirror.", "restore.", _BOTH_TIMESTAMP_LIMITS))
+        and each.key != QUOTED_KEYS.key  # the controller marks every copy
     }
     unlimited = str(INT64_MAX)
     for key in _TIMESTAMP_LIMITS:

@@ -100,7 +100,7 @@ class LogServicer:
     def ProduceStream(self, request_iterator, context):
         """Like Produce, but pipelines many requests on one stream. Requests are appended and responses
         returned in the order sent. At most 64 MiB may be unacknowledged; beyond that, the broker stops
-        reading until acknowledgements catch up. With acks = 0 there is still a response, sent as soon
+        reading until acknowledgements catch up. With skip_acks there is still a response, sent as soon
         as the batch is appended, so that the client can track the stream. An error of a whole request
         ends the stream after the responses to earlier requests. A stopping broker responds to what it
         has appended, and ends the stream with UNAVAILABLE.
@@ -159,8 +159,8 @@ class LogServicer:
         id, epoch and base sequence.
 
         1. Call this once. Number each partition's records from 0.
-        2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
-        partition.
+        2. Use one ProduceStream per broker, with the default `acks` and at most five batches in flight
+        per partition.
         3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
         leader, unchanged and in order. A partition that has forgotten the producer, for example
         after a day without a write, returns such an error once.

@@ -58,7 +58,7 @@ class LogStub:
     ProduceStream: _grpc.StreamStreamMultiCallable[_log_pb2.ProduceRequest, _log_pb2.ProduceResponse]
     """Like Produce, but pipelines many requests on one stream. Requests are appended and responses
     returned in the order sent. At most 64 MiB may be unacknowledged; beyond that, the broker stops
-    reading until acknowledgements catch up. With acks = 0 there is still a response, sent as soon
+    reading until acknowledgements catch up. With skip_acks there is still a response, sent as soon
     as the batch is appended, so that the client can track the stream. An error of a whole request
     ends the stream after the responses to earlier requests. A stopping broker responds to what it
     has appended, and ends the stream with UNAVAILABLE.
@@ -96,8 +96,8 @@ class LogStub:
     id, epoch and base sequence.
 
     1. Call this once. Number each partition's records from 0.
-    2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
-       partition.
+    2. Use one ProduceStream per broker, with the default `acks` and at most five batches in flight
+       per partition.
     3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
        leader, unchanged and in order. A partition that has forgotten the producer, for example
        after a day without a write, returns such an error once.
@@ -134,7 +134,7 @@ class LogAsyncStub(LogStub):
     ProduceStream: _aio.StreamStreamMultiCallable[_log_pb2.ProduceRequest, _log_pb2.ProduceResponse]  # type: ignore[assignment]
     """Like Produce, but pipelines many requests on one stream. Requests are appended and responses
     returned in the order sent. At most 64 MiB may be unacknowledged; beyond that, the broker stops
-    reading until acknowledgements catch up. With acks = 0 there is still a response, sent as soon
+    reading until acknowledgements catch up. With skip_acks there is still a response, sent as soon
     as the batch is appended, so that the client can track the stream. An error of a whole request
     ends the stream after the responses to earlier requests. A stopping broker responds to what it
     has appended, and ends the stream with UNAVAILABLE.
@@ -172,8 +172,8 @@ class LogAsyncStub(LogStub):
     id, epoch and base sequence.
 
     1. Call this once. Number each partition's records from 0.
-    2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
-       partition.
+    2. Use one ProduceStream per broker, with the default `acks` and at most five batches in flight
+       per partition.
     3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
        leader, unchanged and in order. A partition that has forgotten the producer, for example
        after a day without a write, returns such an error once.
@@ -219,7 +219,7 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_abc.Iterator[_log_pb2.ProduceResponse], _abc.AsyncIterator[_log_pb2.ProduceResponse]]:
         """Like Produce, but pipelines many requests on one stream. Requests are appended and responses
         returned in the order sent. At most 64 MiB may be unacknowledged; beyond that, the broker stops
-        reading until acknowledgements catch up. With acks = 0 there is still a response, sent as soon
+        reading until acknowledgements catch up. With skip_acks there is still a response, sent as soon
         as the batch is appended, so that the client can track the stream. An error of a whole request
         ends the stream after the responses to earlier requests. A stopping broker responds to what it
         has appended, and ends the stream with UNAVAILABLE.
@@ -287,8 +287,8 @@ class LogServicer(metaclass=_abc_1.ABCMeta):
         id, epoch and base sequence.
 
         1. Call this once. Number each partition's records from 0.
-        2. Use one ProduceStream per broker, with acks = -1 and at most five batches in flight per
-           partition.
+        2. Use one ProduceStream per broker, with the default `acks` and at most five batches in flight
+           per partition.
         3. After a retriable error or a broken stream, resend every unacknowledged batch to the current
            leader, unchanged and in order. A partition that has forgotten the producer, for example
            after a day without a write, returns such an error once.

@@ -122,20 +122,22 @@ class DescribeTopicsRequest(_message.Message):
 class DescribeTopicsResponse(_message.Message):
     __slots__ = ("topics",)
     class Topic(_message.Message):
-        __slots__ = ("name", "error", "topic_id", "internal", "partitions", "max_message_bytes")
+        __slots__ = ("name", "error", "topic_id", "internal", "partitions", "max_message_bytes", "has_plain_keys")
         NAME_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         INTERNAL_FIELD_NUMBER: _ClassVar[int]
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
         MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
+        HAS_PLAIN_KEYS_FIELD_NUMBER: _ClassVar[int]
         name: str
         error: _types_pb2.Error
         topic_id: bytes
         internal: bool
         partitions: _containers.RepeatedCompositeFieldContainer[PartitionDescription]
         max_message_bytes: int
-        def __init__(self, name: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., max_message_bytes: _Optional[int] = ...) -> None: ...
+        has_plain_keys: bool
+        def __init__(self, name: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., max_message_bytes: _Optional[int] = ..., has_plain_keys: _Optional[bool] = ...) -> None: ...
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[DescribeTopicsResponse.Topic]
     def __init__(self, topics: _Optional[_Iterable[_Union[DescribeTopicsResponse.Topic, _Mapping]]] = ...) -> None: ...

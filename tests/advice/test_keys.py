@@ -1,9 +1,13 @@
 """Each error about a topic's index, compaction or partitions names a command that gets past it."""
 
+from contextlib import suppress
+from uuid import uuid4
+
 import pytest
 
 from ottla.client.blocking import Keys, Producer
 from ottla.testing.broker_process import BrokerProcess
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -95,3 +99,24 @@ def test_larger_copy_keeps_the_order_of_keys(user, topic):
         "client/admin/stakes/partitions.py", "topic copy --partitions", warning, NEW_TOPIC="ordered"
     )
     assert "3 partitions" in copied
+
+
+def test_older_topic_without_quoted_keys_takes_a_uuid_once_its_mark_is_removed(user, broker, topic):
+    name, key = topic(*INDEX, "--config", "quoted.keys=true"), uuid4()
+    with Keys(name, broker.grpc_address) as keys, Producer(broker.grpc_address) as producer:
+        with pytest.raises(TypeError):
+            keys.get(key)
+        with pytest.raises(TypeError) as refused:
+            producer.send(name, "1", key=key)
+
+        user.follow("client/serialization.py", "topic alter --config", str(refused.value))
+
+        wait_until(lambda: _succeeds(lambda: producer.send_and_wait(name, "1", key=key)))
+        wait_until(lambda: _succeeds(lambda: keys.get(key)))
+    assert user.run("key", "get", name, key) == "1\n"
+
+
+def _succeeds(call):
+    with suppress(TypeError):
+        return call()
+    return None

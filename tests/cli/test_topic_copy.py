@@ -3,6 +3,7 @@
 import json
 import signal
 import subprocess
+from uuid import UUID
 
 import pytest
 
@@ -191,3 +192,15 @@ def test_partitioner_decides_where_the_line_would_be_rejected(user, produce):
     user.ottla("topic", "create", user.new, "--partitions", 2, "--config", "key.index=true")
 
     assert produce("--partitioner", "murmur2", topic=user.new) == 0
+
+
+def test_copies_of_a_topic_that_may_have_quoted_keys_are_marked_too(user):
+    existing = f"{user.new}.existing"
+    user.ottla("topic", "alter", user.old, "--config", "quoted.keys=true")
+    user.ottla("topic", "create", existing, "--config", "retention.ms=-1")
+
+    for target in (user.new, existing):
+        user.ottla("topic", "copy", user.old, target)
+
+        with Producer(user.address) as producer, pytest.raises(TypeError, match="JSON's quotes"):
+            producer.send(target, "v", key=UUID(int=7))

@@ -254,6 +254,7 @@ class FakeCluster:
             return topics_pb2.DescribeTopicsResponse.Topic(name=name, error=described(error))
         return topics_pb2.DescribeTopicsResponse.Topic(
             name=name,
+            has_plain_keys=True,
             max_message_bytes=max(
                 (each.max_message_bytes for each in self.topics[name]), default=0
             ),
@@ -424,7 +425,7 @@ class FakeLogService(log_pb2_grpc.LogServicer):
                 continue
             await self.broker.intake.wait()
             self.cluster.calls["ProduceRequest"] += 1
-            self.cluster.acks_asked.add(request.acks)
+            self.cluster.acks_asked.add(request.acks or (0 if request.skip_acks else -1))
             self.cluster.patience_asked_ms.add(request.timeout_ms)
             response = log_pb2.ProduceResponse(correlation_id=request.correlation_id)
             answered = Answered(response)

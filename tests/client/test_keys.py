@@ -509,12 +509,12 @@ async def test_plain_uuid_is_the_key_of_its_text_for_every_client(cluster):
     first, second, third = uuid4(), uuid4(), uuid4()
 
     def send():
-        with blocking.Producer(cluster.address, plain_keys=True) as producer:
+        with blocking.Producer(cluster.address) as producer:
             producer.send(TOPIC, "1", key=first)
 
     await asyncio.to_thread(send)
-    async with Producer(cluster.address, plain_keys=True) as producer:
+    async with Producer(cluster.address) as producer:
         await producer.send(TOPIC, "2", key=second)
-    async with Keys(TOPIC, cluster.address, plain_keys=True) as keys:
+    async with Keys(TOPIC, cluster.address) as keys:
         await keys.put(third, "3")
         assert values(await keys.get_many(map(str, (first, second, third)))) == [b"1", b"2", b"3"]

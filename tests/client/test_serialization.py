@@ -13,9 +13,7 @@ import msgspec
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.client.errors import QuotedKeyWarning
 from ottla.client.serialization import checked_headers, deserializer_for, key_bytes, to_bytes
-from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidConfigError
 
 
@@ -128,24 +126,24 @@ QUOTED_KEYS = [
 
 
 @pytest.mark.parametrize(("key", "text"), QUOTED_KEYS)
-def test_key_keeps_its_quotes_with_a_warning_unless_they_are_chosen(key, text):
-    with pytest.warns(QuotedKeyWarning, match=type(key).__name__):
-        assert key_bytes(key, ProducerSettings()) == b'"%b"' % text
-    assert key_bytes(key, ProducerSettings(plain_keys=False)) == b'"%b"' % text
+def test_older_topic_takes_such_a_key_only_with_the_serializer_that_quotes(key, text):
+    with pytest.raises(TypeError, match=f"{type(key).__name__}.*key_serializer=msgspec.json.enc"):
+        key_bytes(key, None, "t", has_plain_keys=False)
+    assert key_bytes(key, msgspec.json.encode, "t", has_plain_keys=False) == b'"%b"' % text
 
 
 @pytest.mark.parametrize(("key", "text"), QUOTED_KEYS)
 def test_plain_key_is_its_text_and_both_forms_are_read(key, text):
     read = deserializer_for(type(key), "key_type")
 
-    assert key_bytes(key, ProducerSettings(plain_keys=True)) == text
+    assert key_bytes(key, None, "t", has_plain_keys=True) == text
     assert repr(read(text)) == repr(read(b'"%b"' % text)) == repr(key)
 
 
-@pytest.mark.parametrize("plain_keys", [None, True])
+@pytest.mark.parametrize("is_plain", [False, True])
 @pytest.mark.parametrize("key", ['"a"', b'"a"', bytearray(b'"a"'), 7, {"id": UUID(int=7)}, None])
-def test_other_keys_keep_their_bytes_without_a_warning(key, plain_keys):
-    assert key_bytes(key, ProducerSettings(plain_keys=plain_keys)) == to_bytes("key", key, None)
+def test_other_keys_keep_their_bytes_in_any_topic(key, is_plain):
+    assert key_bytes(key, None, "t", has_plain_keys=is_plain) == to_bytes("key", key, None)
 
 
 def test_key_that_is_not_json_is_still_rejected_as_any_object():

@@ -154,6 +154,7 @@ def produce(
 ) -> log_pb2.ProduceRequest:
     return log_pb2.ProduceRequest(
         acks=acks,
+        skip_acks=not acks,
         correlation_id=correlation_id,
         partitions=[
             log_pb2.PartitionRecords(topic=topic, partition=partition, batches=batches)

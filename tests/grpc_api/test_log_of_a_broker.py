@@ -508,3 +508,18 @@ async def test_failing_disk_is_reported_and_stops_writes_until_a_restart(
     assert bases(readable) == [0]
     assert 0 in bases(await own_broker.fetch())
     assert (await own_broker.append(partition=1)).error.code == Error.NONE
+
+
+async def test_request_that_omits_acks_waits_for_the_disk(own_broker: RunningBroker) -> None:
+    await own_broker.create_topic("web", partitions=2)
+    omitted = produce((0, batch()))
+    omitted.ClearField("acks")
+    own_broker.disk.hold()
+
+    waiting = own_broker.log.Produce(omitted)
+    await own_broker.wait_for_log_end("web-0", 1)
+    await own_broker.log.Produce(produce((1, batch()), acks=0))
+
+    assert not waiting.done()
+    own_broker.disk.let_go()
+    assert (await waiting).partitions[0].end_offset == 1

@@ -11,8 +11,14 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import NewTopic, TopicDescription
-from ottla.config.topic_settings import KEY_INDEX, KEY_TTL, canonical_values, has_key_index
-from ottla.model.administration import ConfigEntry, ConfigResource, ConfigSource
+from ottla.config.topic_settings import (
+    KEY_INDEX,
+    KEY_TTL,
+    QUOTED_KEYS,
+    canonical_values,
+    has_key_index,
+)
+from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, ConfigSource
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.wording import counted
 
@@ -22,6 +28,7 @@ _INHERITED: Final = (
     "delete.retention.ms",
     "max.message.bytes",
     "message.timestamp.after.max.ms",
+    QUOTED_KEYS.key,
     "retention.bytes",
     "retention.ms",
 )
@@ -72,6 +79,8 @@ async def open_target(admin: Admin, source: TopicDescription, wanted: WantedTarg
             f"topic {wanted.name} exists with {differences[0]}; specify a new topic, or omit that "
             "option"
         )
+    if not is_new and QUOTED_KEYS.key not in wanted.configs:
+        await _pass_on_mark(admin, source.name, wanted.name, settings)
     return Target(topic, settings, is_new)
 
 
@@ -93,6 +102,17 @@ async def _create(admin: Admin, source: TopicDescription, wanted: WantedTarget) 
     await admin.create_topics([topic])
     settings = ", ".join(map("=".join, sorted(topic.configs.items())))
     say(f"Created topic {topic.name} with {counted(topic.partitions, 'partition')} and {settings}.")
+
+
+async def _pass_on_mark(admin: Admin, source: str, name: str, settings: Mapping[str, str]) -> None:
+    """Mark an existing target if the copy may bring quoted keys."""
+    key = QUOTED_KEYS.key
+    is_marked = any(
+        (each.key, each.value) == (key, "true") for each in await _settings(admin, source)
+    )
+    if is_marked and settings.get(key) != "true":
+        await admin.alter_configs({ConfigResource.topic(name): [ConfigChange(key, "true")]})
+        say(f"Set {key}=true on topic {name}, as on {source}.")
 
 
 async def _settings(admin: Admin, name: str) -> list[ConfigEntry]:

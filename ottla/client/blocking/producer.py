@@ -165,7 +165,7 @@ class Producer(BlockingClient):
             encoded = schemas.try_encode(topic, key, value)
             key, value = encoded or self._call(schemas.encode, topic, key, value)
         if key is not None or self._key_serializer is not None:
-            key = key_bytes(key, self._settings)
+            key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()

@@ -19,6 +19,7 @@ from __future__ import annotations
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypeVar, Unpack, overload
 
 from ottla.client import forks, host_process
@@ -30,7 +31,13 @@ from ottla.client.keys.values import ANY, AnyOffset, Appended, KeyPage, KeyRecor
 from ottla.client.producer.declaring import serialized
 from ottla.client.record_types import Generic, Key, Value
 from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
-from ottla.client.serialization import GivenHeaders, checked_headers, deserializer_for, key_bytes
+from ottla.client.serialization import (
+    GivenHeaders,
+    QuotedKeyError,
+    checked_headers,
+    deserializer_for,
+    key_bytes,
+)
 from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
 from ottla.grpc_common.keys import version_message
 from ottla.model.errors import ConflictError, OttlaError
@@ -467,7 +474,13 @@ class Keys(Generic[Key, Value]):
         settings = self._settings
         if settings.key_schema is not None:
             key, _ = await self._run(lambda own: own.schemas.encode(self._topic, key, None))
-        raw = key_bytes(key, self._writing)
+        serialize = partial(key_bytes, key, settings.key_serializer, self._topic)
+        try:
+            raw = serialize(has_plain_keys=False)
+        except QuotedKeyError:  # only these keys need the topic's metadata
+            if not (await self._run(KeysSession.topic)).has_plain_keys:
+                raise
+            raw = serialize(has_plain_keys=True)
         if raw is None:
             raise TypeError("key is None; every record of a topic with a key index needs a key")
         return raw

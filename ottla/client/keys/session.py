@@ -17,6 +17,7 @@ from ottla.client import rpc, slow_links
 from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
 from ottla.client.broken_paths import with_remedy
+from ottla.client.cluster_metadata import TopicLeaders
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError, ClientClosedError
 from ottla.client.keys.settings import KeysSettings
@@ -113,10 +114,12 @@ class KeysSession:
 
     async def partition_for(self, key: bytes) -> int:
         """Return the partition of a key."""
+        return partition_for_key(key, len((await self.topic()).partitions))
+
+    async def topic(self) -> TopicLeaders:
+        """Return the topic's metadata."""
         await self.start()
-        timeout_ms = self._settings.request_timeout_ms
-        topic = await self._metadata.topic(self._topic, timeout_ms=timeout_ms)
-        return partition_for_key(key, len(topic.partitions))
+        return await self._metadata.topic(self._topic, timeout_ms=self._settings.request_timeout_ms)
 
     async def clock_error_ms(self) -> int:
         """Return how far the local clock is ahead of the brokers'."""

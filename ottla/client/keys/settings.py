@@ -25,7 +25,6 @@ class UntypedKeysOptions(SchemaOptions, total=False):
     key_schema: SchemaFormat
     value_schema: SchemaFormat
     declare_types: bool
-    plain_keys: bool | None
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
 
@@ -46,7 +45,6 @@ class KeysSettings(SchemaSettings):
     key_schema: SchemaFormat = None
     value_schema: SchemaFormat = None
     declare_types: bool = False
-    plain_keys: bool | None = None
     key_deserializer: Deserializer | None = None
     value_deserializer: Deserializer | None = None
     key_type: object = None

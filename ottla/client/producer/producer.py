@@ -168,7 +168,7 @@ class Producer:
         if session.schemas is not None:
             key, value = await session.schemas.encode(topic, key, value)
         if type(key) is not bytes or self._key_serializer is not None:
-            key = key_bytes(key, self._settings)
+            key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()
@@ -237,7 +237,7 @@ class Producer:
                 )
             key, value = encoded
         if key is not None or self._key_serializer is not None:
-            key = key_bytes(key, self._settings)
+            key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
         headers = checked_headers(headers) if headers else ()

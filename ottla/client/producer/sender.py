@@ -140,6 +140,7 @@ class Sender:
                         partition_count=len(topic.partitions),
                         available=snapshot.available_partitions(name),
                         max_message_bytes=topic.max_message_bytes,
+                        has_plain_keys=topic.has_plain_keys,
                     )
             if deleted:
                 self._metadata.forget(accumulator.unload(deleted))

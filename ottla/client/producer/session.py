@@ -164,6 +164,7 @@ class ProducerSession(Generic[Handle]):
                 partition_count=len(leaders.partitions),
                 available=available,
                 max_message_bytes=leaders.max_message_bytes,
+                has_plain_keys=leaders.has_plain_keys,
             )
 
     async def _unload_idle_topics(self) -> None:

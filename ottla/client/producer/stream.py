@@ -249,6 +249,7 @@ class ProduceStream:
         self._correlation_id += 1
         request = log_pb2.ProduceRequest(
             acks=self._acks,
+            skip_acks=not self._acks,
             timeout_ms=self._patience_ms,
             correlation_id=self._correlation_id,
             transactional_id=self._settings.transactional_id,

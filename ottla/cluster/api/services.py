@@ -494,6 +494,8 @@ class TopicDescription(Struct, frozen=True):
     partitions: Sequence[PartitionDescription]
     max_message_bytes: int = 0
     """The topic's ``max.message.bytes`` as this broker resolves it; 0 for an internal topic."""
+    has_plain_keys: bool = False
+    """See :mod:`ottla.config.quoted_keys`."""
 
 
 class TopicsService(Protocol):

@@ -62,6 +62,8 @@ class Description(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The settings that were set for all brokers while they ran."""
     has_access_control: bool = False
     """Whether there are users or rules. The archive does not store them."""
+    has_key_marks: bool = False
+    """Whether the topics that may have quoted keys have ``quoted.keys``. If not, any may."""
     next_schema_id: int
     deleted: tuple[TopicId, ...] = ()
     """Deleted topics that still have objects."""

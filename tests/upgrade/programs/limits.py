@@ -2,7 +2,6 @@
 
 import asyncio
 import uuid
-import warnings
 
 from harness import broker, raises
 
@@ -12,7 +11,6 @@ from ottla.client import (
     DirectoryContents,
     KeyPage,
     NewTopic,
-    QuotedKeyWarning,
     SizeLimitStatus,
 )
 from ottla.client.blocking import Admin, Consumer, Keys, Producer
@@ -41,9 +39,7 @@ async def awaited(servers, cluster_id):
         )
     async with client.Admin(servers, cluster_id=cluster_id) as admin:
         assert [each.group_id for each in await admin.list_groups(on_incomplete=print)] == ["g"]
-    async with client.Producer(
-        servers, cluster_id=cluster_id, batch_size_max=100_000, plain_keys=True
-    ) as producer:
+    async with client.Producer(servers, cluster_id=cluster_id, batch_size_max=100_000) as producer:
         assert (await producer.send_and_wait("ids", b"v")).offset == 2
 
 
@@ -87,13 +83,9 @@ def protection(admin):
 def keys_and_groups(servers, admin, cluster_id):
     key, incomplete = uuid.UUID(int=1), []
     admin.create_topics([NewTopic("ids", 1)])
-    with Producer(servers) as producer, warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
+    with Producer(servers) as producer:
         producer.send_and_wait("ids", b"v", key=key)
-    assert QuotedKeyWarning in [each.category for each in caught]
-    with Producer(
-        servers, cluster_id=cluster_id, batch_size_max=100_000, plain_keys=True
-    ) as producer:
+    with Producer(servers, cluster_id=cluster_id, batch_size_max=100_000) as producer:
         producer.send_and_wait("ids", b"v", key=key)
     with Consumer(
         "ids",

@@ -24,6 +24,8 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import MetadataChange, TopicDescription
 from ottla.cluster.serving.services.replica_description import WhyOffline, described_elsewhere
+from ottla.config.quoted_keys import has_plain_keys
+from ottla.config.topic_settings import QUOTED_KEYS
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
@@ -161,7 +163,8 @@ def _look_alike(old: TopicImage, new: TopicImage) -> bool:
 
 
 def _looks(topic: TopicImage) -> tuple[object, ...]:
-    return topic.topic_id, len(topic.partitions), topic.configs.get("max.message.bytes")
+    shown = map(topic.configs.get, ("max.message.bytes", QUOTED_KEYS.key))
+    return topic.topic_id, len(topic.partitions), *shown
 
 
 def _described(
@@ -179,4 +182,5 @@ def _described(
             for number in range(len(topic.partitions))
         ],
         max_message_bytes(topic, image),
+        has_plain_keys(topic.configs, image.metadata_level),
     )

@@ -29,6 +29,7 @@ from ottla.cluster.serving.services.replica_description import (
     described_elsewhere,
 )
 from ottla.config.protection import check_deletion_enabled
+from ottla.config.quoted_keys import has_plain_keys
 from ottla.controller.requests import (
     CreatedTopic,
     CreatePartitions,
@@ -179,6 +180,7 @@ class BrokerTopicsService:
             name in INTERNAL_TOPICS,
             Computed(len(topic.partitions), partial(self._describe_partition, topic)),
             self._hosted.max_message_bytes(topic, image),
+            has_plain_keys(topic.configs, image.metadata_level),
         )
 
     def _describe_partition(self, topic: TopicImage, partition: int) -> PartitionDescription:
