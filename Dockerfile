@@ -1,5 +1,5 @@
 # One broker. Settings are environment variables (docs/configuration.md), e.g. OTTLA_NODE_ID=1;
-# docker-compose.yml runs three.
+# docker-compose.yml runs three. It starts only with access control, or with OTTLA_ALLOW_OPEN_LISTENERS=true.
 
 FROM python:3.11-slim-bookworm AS build
 WORKDIR /build
@@ -28,7 +28,8 @@ COPY scripts/container-entrypoint /usr/local/bin/
 ENV PATH=/opt/ottla/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     OTTLA_LOG_DIR=/var/lib/ottla \
-    OTTLA_LISTEN_HOST=0.0.0.0
+    OTTLA_LISTEN_HOST=0.0.0.0 \
+    OTTLA_ALLOW_OPEN_LISTENERS=false
 VOLUME /var/lib/ottla
 EXPOSE 7092 8081 8092 9092
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s --retries=3 \

@@ -5,24 +5,16 @@
 #   docker-compose exec -e PGPASSWORD=... connect ottla connect add shop --from postgres://ann@db.example/store
 #
 # The first start downloads the worker's jars into its volume, which also keeps the passwords. The REST port has
-# no authentication: it is open to the containers of this network, and not published. Metrics are at 127.0.0.1:8193.
-
-x-console: &console
-  environment:
-    OTTLA_HTTP_CONSOLE_CONNECT_WORKER: http://connect:8083
+# no authentication, so it listens only within the worker's container. Metrics are at 127.0.0.1:8193.
 
 services:
-  broker-0: *console
-  broker-1: *console
-  broker-2: *console
-
   connect:
     image: ottla-connect
     build:
       context: .
       args:
         PACKAGES: default-jre-headless maven
-    command: connect up --host 0.0.0.0 --metrics-listen 0.0.0.0:8193
+    command: connect up --metrics-listen 0.0.0.0:8193
     user: ottla
     init: true
     restart: unless-stopped

@@ -1,4 +1,4 @@
-# Mutual TLS for the brokers of docker-compose.yml, on all ports; HTTP also stays open in plaintext:
+# Mutual TLS for the brokers of docker-compose.yml, on all ports; only the health probes need no certificate:
 #
 #   ottla certs create --out certs
 #   docker-compose -f docker-compose.yml -f docker-compose.tls.yml up --build

@@ -23,6 +23,7 @@ x-settings: &settings
   OTTLA_GRPC_REPLICATION_LISTEN: 0.0.0.0:7292  # only between the brokers
   OTTLA_LISTENERS: HOST://0.0.0.0:9092,CONTAINERS://0.0.0.0:19092
   OTTLA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:AUTO,CONTAINERS:AUTO
+  OTTLA_ALLOW_OPEN_LISTENERS: "true"  # no login: for this machine and the containers of this network
   OTTLA_HTTP_API_ENABLE: "true"  # curl localhost:8092/v1/..., see docs/http-api.md
 
 services:

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from compat.token_provider import TokenProvider
+from compat.token_provider import AUDIENCE, ISSUER, TokenProvider
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 
@@ -54,6 +54,8 @@ def secured(
             settings={
                 **settings,
                 "sasl.oauthbearer.jwks.endpoint.url": provider.url("keys"),
+                "sasl.oauthbearer.expected.issuer": ISSUER,
+                "sasl.oauthbearer.expected.audience": AUDIENCE,
                 "ssl.client.auth": "required" if client_certificates else "none",
             },
             settings_of={

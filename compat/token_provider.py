@@ -20,6 +20,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from jwt.algorithms import RSAAlgorithm
 
 USER: Final = "robot"
+ISSUER: Final = "https://provider.example"
+AUDIENCE: Final = "ottla"
 _KEY: Final = "key"
 _LIFETIME_S: Final = 3600
 
@@ -41,6 +43,7 @@ class TokenProvider:
         now_s = int(time.time())
         ends_s = now_s + (self._lifetime_s if lifetime_s is None else lifetime_s)
         claims = {"sub": USER, "client_id": USER, "iat": now_s, "exp": ends_s}
+        claims |= {"iss": ISSUER, "aud": AUDIENCE}
         return jwt.encode(claims, self._key, algorithm="RS256", headers={"kid": _KEY})
 
     def __enter__(self) -> Self:

@@ -33,6 +33,9 @@ resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 2Gi}
 
+# Without tls.secretName, every pod that reaches a broker may read, write and delete. Set this for such a trial.
+allowPlaintext: false
+
 tls:
   # A Secret with ca.pem, client.pem and client-key.pem, and with broker-N.pem and broker-N-key.pem
   # for each broker. It enables TLS on every listener. Without `access`, clients need a certificate.
@@ -89,7 +92,7 @@ archive:
   secretName: ""
   caSecretName: ""
 
-# For the Prometheus Operator.
+# For the Prometheus Operator. With TLS, it logs in with prometheus.pem and prometheus-key.pem of tls.secretName.
 serviceMonitor:
   enabled: false
   interval: 15s

@@ -7,6 +7,7 @@ from typing import Final
 
 from ottla.backup.errors import BackupError
 from ottla.controller.state import MetadataState
+from ottla.model.data_protection import DataProtection
 from ottla.model.ids import (
     NO_BROKER,
     NO_BROKER_EPOCH,
@@ -64,6 +65,7 @@ def source_metadata(
 ) -> MetadataState:
     """Return the source's state, as far as it is known; ``leader_epochs`` are by partition."""
     settings = {**description.defaults, **description.cluster_settings}
+    protection = DataProtection(restricts_clients=True) if description.has_access_control else None
     image = ClusterImage(
         cluster_id="",
         metadata_offset=MetadataOffset(1),
@@ -72,6 +74,7 @@ def source_metadata(
         topics={each.name: _topic(each, leader_epochs[each.name]) for each in description.topics},
         broker_configs={None: settings} if settings else {},
         registry=replace(registry, next_id=max(registry.next_id, description.next_schema_id)),
+        data_protection=protection,
         metadata_level=LATEST_LEVEL,
     )
     return MetadataState(

@@ -122,6 +122,7 @@ def restored_metadata(
         client_quotas=image.client_quotas,
         acls=image.acls,
         user_credentials=image.user_credentials,
+        data_protection=image.data_protection,
         registry=_restored_registry(image),
         metadata_level=image.metadata_level,
     )

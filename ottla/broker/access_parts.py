@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -14,13 +15,15 @@ from ottla.cluster.serving.services.throttled_records import (
     ThrottledProduceService,
 )
 from ottla.config.broker_config import BrokerConfig
-from ottla.config.inter_broker_settings import REQUIRED, SECRET_LOCATION
+from ottla.config.entrances import grpc_needs_login
+from ottla.config.inter_broker_settings import SECRET_LOCATION
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.connections import Connections
 from ottla.model.errors import InvalidConfigError
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.security.passwords import Passwords
+from ottla.security.passwords import Credentials, Passwords
 from ottla.security.session import Sasl
 from ottla.storage.directory.checkpoints import MetaProperties
 
@@ -43,7 +46,7 @@ def markers_for_clients(
     config: BrokerConfig, markers: TransactionMarkersService
 ) -> TransactionMarkersService:
     """Return the service behind Kafka's ``WriteTxnMarkers``, whose callers are never brokers."""
-    return AbortOnlyMarkersService(markers) if config.authenticates_brokers else markers
+    return AbortOnlyMarkersService(markers) if config.restricts_clients else markers
 
 
 def know_callers(
@@ -55,13 +58,12 @@ def know_callers(
 ) -> None:
     """Have gRPC find out who calls, and bound the connections of each."""
     calls.connections = Connections(quotas, per_host_max=config.connections.connections_per_ip_max)
-    access = config.access
     calls.callers = callers_of(
         config,
         metadata,
         tokens,
-        checks_users=access.is_enforced or config.tls.login_suffices,
-        requires_user=access.grpc_requires_user,
+        checks_users=config.access.is_enforced or config.tls.login_suffices,
+        requires_user=grpc_needs_login(config),
     )
 
 
@@ -115,6 +117,20 @@ def tokens_of(config: BrokerConfig) -> TokenVerifier | None:
     return TokenVerifier(config.access.tokens)
 
 
+def end_revoked_logins(metadata: MetadataCache, *servers: Callable[[Credentials], None]) -> None:
+    """From now on, give ``servers`` the credentials whenever those change."""
+    known = metadata.image.user_credentials
+
+    def applied(image: ClusterImage) -> None:
+        nonlocal known
+        if image.user_credentials is not known:
+            known = image.user_credentials
+            for end_logins in servers:
+                end_logins(known)
+
+    metadata.subscribe(applied)
+
+
 def _passwords(metadata: MetadataCache) -> Passwords:
     return Passwords(lambda: metadata.image.user_credentials)
 
@@ -129,9 +145,9 @@ def check_broker_credentials(
     if not config.lacks_broker_credentials or is_sole_voter:
         return
     message = (
-        "brokers must authenticate to each other, because clients are restricted or "
-        f"{REQUIRED} is set, but the inter-broker listener requires no certificate and no "
-        "secret is configured; write a secret to a file (openssl rand -hex 32), and set "
+        "brokers must authenticate to each other, because clients are restricted, but the "
+        "inter-broker listener requires no certificate and no secret is configured; write a secret "
+        "to a file (openssl rand -hex 32), and set "
         f"{SECRET_LOCATION} to a copy of that file on every broker"
     )
     if meta.cluster_id and not meta.requires_authentication:

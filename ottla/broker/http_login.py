@@ -4,8 +4,7 @@ Such a port must never be the weakest way into a cluster, so it requires the mos
 requires:
 
 * a certificate, if gRPC clients need one;
-* a login or a certificate, if any listener asks for one, or if there are ACLs and other machines
-  can reach the port. What ``User:ANONYMOUS`` may do was decided for the other listeners;
+* a login or a certificate, as :mod:`ottla.config.entrances` decides;
 * TLS for passwords and tokens from other machines, unless the broker has no certificate and
   already takes them in plaintext.
 """
@@ -26,6 +25,7 @@ from ottla.cluster.api.gate import SessionGate, StreamEnd
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.entrances import http_needs_login
 from ottla.config.http_api_settings import ENABLE
 from ottla.grpc_api.callers import Callers, Identified
 from ottla.grpc_api.calls import CANCELLED, Calls, Interruptible
@@ -45,16 +45,6 @@ if TYPE_CHECKING:
 AUTHENTICATION_FAILED: Final = Event("http.authentication_failed", Severity.WARNING)
 
 
-def requires_user(config: BrokerConfig, listen: Address | None = None) -> bool:
-    """Return whether an API at ``listen``, by default the HTTP port, needs credentials."""
-    return (
-        config.access.grpc_requires_user
-        or config.tls.client_certificate_required
-        or any(listener.has_sasl for listener in config.listeners.kafka)
-        or (config.access.is_enforced and not (listen or config.listeners.http).is_loopback)
-    )
-
-
 def check_transport(
     config: BrokerConfig, client: Client, *, has_login: bool, listen: Address | None = None
 ) -> None:
@@ -66,7 +56,7 @@ def check_transport(
             "this broker requires a client certificate (ssl.client.auth); use https with a "
             "certificate signed by ssl.ca.location",
         )
-    needs_privacy = config.restricts_clients and (has_login or requires_user(config, listen))
+    needs_privacy = config.restricts_clients and (has_login or http_needs_login(config, listen))
     if needs_privacy and not client.is_private and not _takes_plaintext_passwords(config):
         needs = "" if tls.enabled else ", for which the broker needs ssl.certificate.location"
         raise HttpRequestError(403, f"a login would be sent in plaintext; use https{needs}")
@@ -106,7 +96,7 @@ class HttpLogin:
             self._config,
             *self._users(),
             checks_users=self._config.restricts_clients,
-            requires_user=requires_user(self._config, self._listen),
+            requires_user=http_needs_login(self._config, self._listen),
         )
 
     def check_enabled(self) -> None:
@@ -125,11 +115,12 @@ class HttpLogin:
             self._instruments.stream_opened(name)
         try:
             call = AsCall(client, authorization)
-            caller, ends_s = await self._identify(name, call)
+            caller, ends_s, proof = await self._identify(name, call)
             CALLER.set(caller)
             CLIENT_ID.set(client_id)
             work_for(caller.principal, client_id, caller.host)
-            with ExitStack() as counted, Interruptible(name, calls).during(is_stream=stays_open):
+            work = Interruptible(name, calls).during(is_stream=stays_open, proof=proof)
+            with ExitStack() as counted, work:
                 if calls.connections is not None:
                     calls.connections.began(call.peer(), caller)
                     counted.callback(calls.connections.ended, call.peer(), caller)

@@ -67,14 +67,14 @@ async def join_cluster(parts: BrokerParts) -> None:
 async def register(parts: BrokerParts, request: RegisterBroker) -> None:
     """Register the broker with the controller."""
     membership = parts.control.membership
-    await _until_controlled(
+    await until_controlled(
         partial(membership.register, request, timeout_ms=QUORUM_REMINDER_MS), parts
     )
 
 
 async def unfence(parts: BrokerParts) -> None:
     """Ask the controller to let the broker lead and follow."""
-    await _until_controlled(
+    await until_controlled(
         partial(parts.control.membership.unfence, timeout_ms=QUORUM_REMINDER_MS), parts
     )
 
@@ -87,7 +87,7 @@ async def wait_confirmed(parts: BrokerParts) -> None:
     await wait_for_event(views.confirmed, CONFIRMATION_WAIT_MS)
 
 
-async def _until_controlled(work: Callable[[], Awaitable[object]], parts: BrokerParts) -> None:
+async def until_controlled(work: Callable[[], Awaitable[object]], parts: BrokerParts) -> None:
     """Do what needs a controller, however long there is none."""
     while True:
         try:

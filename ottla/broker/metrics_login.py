@@ -10,8 +10,8 @@ from ottla.broker.access_parts import authorizer_of, callers_of
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.serving.access.authorizer import Authorizer
-from ottla.config.access_settings import AccessConfig
 from ottla.config.broker_config import BrokerConfig
+from ottla.config.entrances import metrics_need_login
 from ottla.grpc_api.callers import Callers
 from ottla.grpc_api.tls_relay import peer_name
 from ottla.http.client import Client
@@ -27,21 +27,20 @@ if TYPE_CHECKING:
 class MetricsLogin:
     """Checks the logins of scrapers. No login is valid until the broker has read its users."""
 
-    def __init__(self, access: AccessConfig) -> None:
-        self._is_required = access.metrics_require_user
-        self._principals = access.metrics_principals
+    def __init__(self, config: BrokerConfig) -> None:
+        self.is_required = metrics_need_login(config)
+        self._config = config
+        self._principals = config.access.metrics_principals
         self._callers: Callers | None = None
         self._authorizer: Authorizer | None = None
 
-    def open(
-        self, config: BrokerConfig, metadata: MetadataCache, tokens: TokenVerifier | None
-    ) -> None:
+    def open(self, metadata: MetadataCache, tokens: TokenVerifier | None) -> None:
         """Admit users from now on; ``metadata`` is up to date."""
-        if self._is_required or self._principals:
+        if self.is_required or self._principals:
             self._callers = callers_of(
-                config, metadata, tokens, checks_users=True, requires_user=True
+                self._config, metadata, tokens, checks_users=True, requires_user=True
             )
-            self._authorizer = authorizer_of(config, metadata)
+            self._authorizer = authorizer_of(self._config, metadata)
 
     async def admit(self, client: Client, authorization: str) -> bool:
         """Return whether the client is one of the principals that see all names.
@@ -52,7 +51,7 @@ class MetricsLogin:
         try:
             return client.is_private and await self._check(client, authorization)
         except OttlaError:
-            if self._is_required:
+            if self.is_required:
                 raise
             return False
 
@@ -62,7 +61,7 @@ class MetricsLogin:
         identified = await self._callers.caller_of(cast("Context", AsCall(client, authorization)))
         if identified.caller.principal in self._principals:
             return True
-        if self._is_required and self._authorizer is not None:
+        if self.is_required and self._authorizer is not None:
             CALLER.set(identified.caller)
             self._authorizer.check(Operation.DESCRIBE, CLUSTER)
         return False

@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from msgspec import Struct
 
 from ottla.config.broker_setting import BrokerSetting, Section
-from ottla.config.values import Choices, Flag, Number, Principals, Text
+from ottla.config.grpc_listeners import Problem
+from ottla.config.values import Choice, Choices, Flag, Number, Principals, Text
 
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER")
+
+GRPC_LOGIN: Final = "grpc.authentication.required"
+METRICS_LOGIN: Final = "http.metrics.authentication.required"
+RESET_PROTECTION: Final = "data.protection.reset"
+ALLOW_OPEN: Final = "allow.open.listeners"
+_ISSUER: Final = "sasl.oauthbearer.expected.issuer"
+_AUDIENCE: Final = "sasl.oauthbearer.expected.audience"
+_KEYS_URL: Final = "sasl.oauthbearer.jwks.endpoint.url"
+
+_DERIVED_FLAG: Final = Choice(("true", "false"), optional=True)
 
 ACCESS_ROWS: Final = (
     BrokerSetting(
@@ -21,6 +32,23 @@ ACCESS_ROWS: Final = (
         documentation="Enables authorization: clients may do only what [ACL "
         "rules](access-control.md) allow. If false, every client that can reach a port may do "
         "everything.",
+    ),
+    BrokerSetting(
+        key=RESET_PROTECTION,
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="false",
+        documentation="Lets the broker start with [less protection than its data "
+        "has](access-control.md#secured-data-stays-secured), and records the lower protection. "
+        "`--insecure` sets it. Use it for one start only.",
+    ),
+    BrokerSetting(
+        key=ALLOW_OPEN,
+        section=Section.ACCESS,
+        kind=Flag(),
+        default="true",
+        documentation="Whether the broker may listen on other addresses than loopback with neither "
+        "a login nor rules. It is false in the container image, which listens on all addresses.",
     ),
     BrokerSetting(
         key="super.users",
@@ -49,7 +77,7 @@ ACCESS_ROWS: Final = (
         "`sasl.oauthbearer.*` settings.",
     ),
     BrokerSetting(
-        key="sasl.oauthbearer.jwks.endpoint.url",
+        key=_KEYS_URL,
         section=Section.ACCESS,
         kind=Text(),
         default="",
@@ -58,20 +86,20 @@ ACCESS_ROWS: Final = (
         "in gRPC.",
     ),
     BrokerSetting(
-        key="sasl.oauthbearer.expected.issuer",
+        key=_ISSUER,
         section=Section.ACCESS,
         kind=Text(),
         default="",
-        documentation="Issuer (`iss` claim) that a token must have. If not set, any issuer is "
+        documentation="Issuer (`iss` claim) that a token must have. It is required if tokens are "
         "accepted.",
     ),
     BrokerSetting(
-        key="sasl.oauthbearer.expected.audience",
+        key=_AUDIENCE,
         section=Section.ACCESS,
         kind=Text(),
         default="",
         documentation="Audience (`aud` claim) that a token must have, or a comma-separated list of "
-        "audiences. If not set, tokens issued for other services are accepted, too.",
+        "audiences. It is required if tokens are accepted.",
     ),
     BrokerSetting(
         key="sasl.oauthbearer.sub.claim.name",
@@ -97,21 +125,22 @@ ACCESS_ROWS: Final = (
         "the token expires.",
     ),
     BrokerSetting(
-        key="grpc.authentication.required",
+        key=GRPC_LOGIN,
         section=Section.ACCESS,
-        kind=Flag(),
-        default="false",
-        documentation="Whether gRPC clients must authenticate with a user name and password, or "
-        "with a certificate. If false, clients without credentials are `User:ANONYMOUS`.",
+        kind=_DERIVED_FLAG,
+        default="",
+        documentation="Whether gRPC clients need a password, a token or a certificate. By default "
+        "they do if [every Kafka listener needs one](access-control.md#which-ports-need-a-login). "
+        "Otherwise, clients without credentials are `User:ANONYMOUS`.",
     ),
     BrokerSetting(
-        key="http.metrics.authentication.required",
+        key=METRICS_LOGIN,
         section=Section.ACCESS,
-        kind=Flag(),
-        default="false",
+        kind=_DERIVED_FLAG,
+        default="",
         documentation="Whether `/metrics` [needs a login](monitoring.md#access-control): a "
-        "password, a token or a certificate. With `authorizer.enable`, the user also needs "
-        "describe on the cluster.",
+        "password, a token or a certificate. By default it does if every Kafka and gRPC listener "
+        "needs one. With `authorizer.enable`, the user also needs describe on the cluster.",
     ),
     BrokerSetting(
         key="authorizer.metrics.names.enable",
@@ -140,9 +169,9 @@ class TokenConfig(Struct, frozen=True, kw_only=True):
     keys_url: str
     """Where the provider publishes its keys (JWKS)."""
     issuer: str
-    """The issuer that a token must name; if empty, any issuer is accepted."""
+    """The issuer that a token must name."""
     audiences: tuple[str, ...]
-    """One of these; none: any."""
+    """A token must name one of these."""
     user_claim: str
     clock_skew_s: int
 
@@ -151,6 +180,8 @@ class AccessConfig(Struct, frozen=True, kw_only=True):
     """The settings of access control, as typed values."""
 
     is_enforced: bool
+    resets_protection: bool
+    allows_open_listeners: bool
     super_users: tuple[str, ...]
     """The principals of the super users."""
     allows_without_rule: bool
@@ -158,8 +189,9 @@ class AccessConfig(Struct, frozen=True, kw_only=True):
     session_max_ms: int | None
     """The time after which a client must authenticate again; if ``None``, when its token expires.
     """
-    grpc_requires_user: bool
-    metrics_require_user: bool
+    grpc_requires_user: bool | None
+    metrics_require_user: bool | None
+    """``None`` leaves these two to :mod:`ottla.config.entrances`."""
     metrics_have_names: bool
     """Whether everyone who may read ``/metrics`` sees the names of topics and groups."""
     metrics_principals: tuple[str, ...]
@@ -174,23 +206,41 @@ def access_config(
     """Return the values; the arguments return that of a key."""
     return AccessConfig(
         is_enforced=flag("authorizer.enable"),
+        resets_protection=flag(RESET_PROTECTION),
+        allows_open_listeners=flag(ALLOW_OPEN),
         super_users=tuple(filter(None, text("super.users").split(";"))),
         allows_without_rule=flag("allow.everyone.if.no.acl.found"),
         mechanisms=tuple(text("sasl.enabled.mechanisms").split(",")),
         session_max_ms=number("connections.max.reauth.ms") or None,
-        grpc_requires_user=flag("grpc.authentication.required"),
-        metrics_require_user=flag("http.metrics.authentication.required"),
+        grpc_requires_user=flag(GRPC_LOGIN) if text(GRPC_LOGIN) else None,
+        metrics_require_user=flag(METRICS_LOGIN) if text(METRICS_LOGIN) else None,
         metrics_have_names=flag("authorizer.metrics.names.enable") or not flag("authorizer.enable"),
         metrics_principals=tuple(
             filter(None, text("authorizer.metrics.names.principals").split(";"))
         ),
         tokens=TokenConfig(
             keys_url=keys_url,
-            issuer=text("sasl.oauthbearer.expected.issuer"),
-            audiences=tuple(filter(None, text("sasl.oauthbearer.expected.audience").split(","))),
+            issuer=text(_ISSUER),
+            audiences=tuple(filter(None, map(str.strip, text(_AUDIENCE).split(",")))),
             user_claim=text("sasl.oauthbearer.sub.claim.name"),
             clock_skew_s=number("sasl.oauthbearer.clock.skew.seconds"),
         )
-        if (keys_url := text("sasl.oauthbearer.jwks.endpoint.url"))
+        if (keys_url := text(_KEYS_URL))
         else None,
     )
+
+
+def token_contradictions(tokens: TokenConfig | None) -> Iterator[Problem]:
+    """Yield the settings without which tokens that are meant for others would log in."""
+    if tokens is not None and not tokens.issuer:
+        yield Problem(
+            _KEYS_URL,
+            f"{_KEYS_URL} is set and {_ISSUER} is not, so tokens of the provider's other tenants "
+            "could log in: set it to the iss claim of your tokens",
+        )
+    if tokens is not None and not tokens.audiences:
+        yield Problem(
+            _KEYS_URL,
+            f"{_KEYS_URL} is set and {_AUDIENCE} is not, so tokens for other services could log "
+            "in: set it to the aud claim of the tokens for this cluster",
+        )

@@ -17,7 +17,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.config.access_settings import AccessConfig, access_config
+from ottla.config.access_settings import (
+    GRPC_LOGIN,
+    AccessConfig,
+    access_config,
+    token_contradictions,
+)
 from ottla.config.addresses import Address, parse_address, parse_addresses, parse_voters
 from ottla.config.group_settings import GroupsConfig, group_contradictions, groups_config
 from ottla.config.grpc_listeners import Problem, grpc_contradictions, grpc_listeners
@@ -142,8 +147,6 @@ class TlsConfig(Struct, frozen=True, kw_only=True):
     """A gRPC client may log in instead of showing the required certificate."""
     checks_hosts: bool = True
     """The certificate must name the hosts that are advertised to clients."""
-    closes_expired_connections: bool = False
-    """A connection ends with its client's certificate."""
 
     @property
     def enabled(self) -> bool:
@@ -213,24 +216,22 @@ class BrokerConfig(Struct, frozen=True, kw_only=True):
 
     @property
     def restricts_clients(self) -> bool:
-        """Whether there are rules, or any listener asks for a login or a certificate."""
+        """Whether there are rules, or any listener asks for a login or a certificate.
+
+        Calls between brokers then need a broker's certificate or the brokers' secret.
+        """
         return (
             self.access.is_enforced
-            or self.access.grpc_requires_user
+            or bool(self.access.grpc_requires_user)
             or self.tls.client_certificate_required
             or any(listener.has_sasl for listener in self.listeners.kafka)
         )
 
     @property
-    def authenticates_brokers(self) -> bool:
-        """Whether calls between brokers need a broker's certificate or the brokers' secret."""
-        return self.restricts_clients or self.inter_broker.is_required
-
-    @property
     def lacks_broker_credentials(self) -> bool:
         """Whether brokers with these settings would reject each other's calls."""
         return (
-            self.authenticates_brokers
+            self.restricts_clients
             and not self.inter_broker.has_secret
             and not self.checks_certificates(self.listeners.to_brokers)
         )
@@ -296,7 +297,7 @@ def broker_config(
             problems.append(f"{error}{_found(key, origins)}")
         else:
             canonical[known] = value
-    _listen_at_host(canonical)
+    _derive_listeners(canonical)
     # A setting that was refused counts as not set below, so that it is reported once.
     reader = _Reader(canonical)
     if default_log_dir is None and not reader.text("log.dir"):
@@ -311,16 +312,18 @@ def broker_config(
     return config
 
 
-def _listen_at_host(canonical: dict[str, str]) -> None:
-    """Write the addresses that ``listen.host`` makes of those that are not set."""
-    if (host := canonical.get("listen.host")) is None:
-        return
-    for key in ("grpc.listen", "http.listen"):
-        canonical.setdefault(key, str(parse_address(SETTINGS[key].default)._replace(host=host)))
-    # With TLS set up, no one expects another port beside it that checks no identity.
+def _derive_listeners(canonical: dict[str, str]) -> None:
+    """Write the listeners that are not set: at ``listen.host``, and as protected as gRPC."""
     name = SSL if canonical.get("ssl.certificate.location") else PLAINTEXT
-    port = parse_listeners(SETTINGS["listeners"].default)[PLAINTEXT].port
-    canonical.setdefault("listeners", f"{name}://{Address(host, port)}")
+    if canonical.get(GRPC_LOGIN) == "true":
+        name = f"SASL_{name}"
+    kafka = parse_listeners(SETTINGS["listeners"].default)[PLAINTEXT]
+    if (host := canonical.get("listen.host")) is not None:
+        kafka = kafka._replace(host=host)
+        for key in ("grpc.listen", "http.listen"):
+            canonical.setdefault(key, str(parse_address(SETTINGS[key].default)._replace(host=host)))
+    if host is not None or name != PLAINTEXT:
+        canonical.setdefault("listeners", f"{name}://{kafka}")
 
 
 def catch_up_rate(values: Mapping[str, str]) -> int | None:
@@ -434,7 +437,7 @@ def _assemble(reader: _Reader, default_log_dir: Path) -> BrokerConfig:
         ),
         tls=_tls(reader),
         access=access_config(reader.flag, reader.text, reader.number),
-        inter_broker=inter_broker_config(reader.flag, reader.text, reader.path),
+        inter_broker=inter_broker_config(reader.text, reader.path),
         topics=TopicDefaults(
             auto_create=reader.flag("auto.create.topics.enable"),
             num_partitions=reader.number("num.partitions"),
@@ -481,9 +484,6 @@ def _console_registry(reader: _Reader) -> OtherRegistry | None:
 
 def _kafka_listeners(reader: _Reader) -> tuple[KafkaListener, ...]:
     text = reader.text("listeners")
-    if "listeners" not in reader.canonical and reader.text("ssl.certificate.location"):
-        # With TLS set up, no one expects another port beside it that checks no identity.
-        text = text.replace(PLAINTEXT, SSL)
     advertised = parse_listeners(reader.text("advertised.listeners"))
     protocols = _protocols(reader)
     return tuple(
@@ -519,7 +519,6 @@ def _tls(reader: _Reader) -> TlsConfig:
         client_certificate_required=client_auth in ("required", "unless-login"),
         login_suffices=client_auth == "unless-login",
         checks_hosts=reader.flag("ssl.certificate.hosts.check.enable"),
-        closes_expired_connections=reader.flag("ssl.expired.connections.close.enable"),
     )
 
 
@@ -531,6 +530,7 @@ def _contradictions(config: BrokerConfig, reader: _Reader) -> Iterator[Problem]:
     """Say which settings are fine alone and not together."""
     listeners = config.listeners
     yield from _tls_contradictions(config.tls)
+    yield from token_contradictions(config.access.tokens)
     if listeners.http_requires_tls and not config.tls.enabled:
         yield Problem(
             "http.tls.required",

@@ -8,11 +8,10 @@ from pathlib import Path
 from typing import Final
 
 from ottla.config.broker_setting import BrokerSetting, Section
-from ottla.config.values import FilePath, Flag, Secrets
+from ottla.config.values import FilePath, Secrets
 
 SECRET: Final = "inter.broker.secret.value"  # noqa: S105 -- the name of a setting
 SECRET_LOCATION: Final = "inter.broker.secret.location"  # noqa: S105
-REQUIRED: Final = "inter.broker.authentication.required"
 
 INTER_BROKER_ROWS: Final = (
     BrokerSetting(
@@ -32,14 +31,6 @@ INTER_BROKER_ROWS: Final = (
         documentation="The inter-broker secrets as a value instead of a file, for use in an "
         "environment variable. No request returns it.",
     ),
-    BrokerSetting(
-        key=REQUIRED,
-        section=Section.ACCESS,
-        kind=Flag(),
-        default="false",
-        documentation="true: calls between brokers always need a broker's certificate or the "
-        "secret. false: they need one only if clients are restricted in any way.",
-    ),
 )
 
 
@@ -49,7 +40,6 @@ class InterBrokerConfig:
 
     secrets: tuple[str, ...] = field(repr=False)
     secret_file: Path | None
-    is_required: bool
 
     @property
     def has_secret(self) -> bool:
@@ -58,11 +48,10 @@ class InterBrokerConfig:
 
 
 def inter_broker_config(
-    flag: Callable[[str], bool], text: Callable[[str], str], path: Callable[[str], Path | None]
+    text: Callable[[str], str], path: Callable[[str], Path | None]
 ) -> InterBrokerConfig:
     """Return the values; the arguments return that of a key."""
     return InterBrokerConfig(
         secrets=tuple(filter(None, text(SECRET).split(","))),
         secret_file=path(SECRET_LOCATION),
-        is_required=flag(REQUIRED),
     )

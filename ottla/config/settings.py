@@ -413,13 +413,6 @@ _OWN_ROWS: Final = (
         "only if no client verifies host names.",
     ),
     BrokerSetting(
-        key="ssl.expired.connections.close.enable",
-        section=Section.TLS,
-        kind=Flag(),
-        default="false",
-        documentation="Whether a connection is closed when its client's certificate expires.",
-    ),
-    BrokerSetting(
         key="auto.create.topics.enable",
         section=Section.TOPICS,
         kind=Flag(),

@@ -13,6 +13,7 @@ says so.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict
 from enum import Enum
 from typing import Final
 from uuid import UUID
@@ -21,6 +22,7 @@ from google.protobuf.message import DecodeError, Message
 from msgspec import Struct
 
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
+from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.ids import (
     BrokerEpoch,
@@ -185,6 +187,11 @@ def move_goal_changed(goal: MoveGoal, *, removed: bool = False) -> pb.MetadataRe
             removed=removed,
         )
     )
+
+
+def data_protection_changed(protection: DataProtection) -> pb.MetadataRecord:
+    """Return the record that replaces what every broker must provide."""
+    return pb.MetadataRecord(data_protection_changed=pb.DataProtectionChanged(**asdict(protection)))
 
 
 def server_plan_recorded(plan: ServerPlan) -> pb.MetadataRecord:

@@ -18,6 +18,7 @@ from msgspec import Struct, field
 from ottla.model.acls import Acl, AclFilter
 from ottla.model.administration import ConfigChange, PlannedMove
 from ottla.model.archive import Archive
+from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
@@ -244,6 +245,12 @@ class UnregisterBroker(TypedRequest[None], frozen=True, kw_only=True):
     """
 
     broker_id: BrokerId
+
+
+class RecordDataProtection(TypedRequest[None], frozen=True, kw_only=True):
+    """Replaces what every broker must provide to serve the data. Answer: ``None``."""
+
+    protection: DataProtection
 
 
 class RecordServerPlan(TypedRequest[None], frozen=True, kw_only=True):
@@ -729,6 +736,7 @@ Request = (
     | BeginShutdown
     | UnregisterBroker
     | RecordServerPlan
+    | RecordDataProtection
     | SetDemotion
     | SetDraining
     | AlterPartitions

@@ -34,6 +34,7 @@ from ottla.controller.records import (
 )
 from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
 from ottla.model.acls import Acl
+from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import (
@@ -116,6 +117,7 @@ class Replay:
         self._move_goals = state.image.move_goals
         self._archive = state.image.archive
         self._server_plan = state.image.server_plan
+        self._data_protection = state.image.data_protection
         self._user_credentials: dict[UserMechanism, ScramCredential | None] = {}
         self._client_quotas: dict[QuotaEntity, Mapping[str, float] | None] = {}
         self._registry: RegistryReplay | None = None
@@ -161,6 +163,7 @@ class Replay:
             move_goals=self._move_goals,
             archive=self._archive,
             server_plan=self._server_plan,
+            data_protection=self._data_protection,
             user_credentials=with_changes(self._image.user_credentials, self._user_credentials),
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -267,6 +270,14 @@ class Replay:
             for owner, configs in self._broker_configs.items()
             if owner != broker.broker_id
         }
+
+    def _data_protection_changed(self, whole: pb.MetadataRecord) -> None:
+        record = whole.data_protection_changed
+        self._data_protection = DataProtection(
+            restricts_clients=record.restricts_clients,
+            requires_logins=record.requires_logins,
+            enforces_rules=record.enforces_rules,
+        )
 
     def _server_plan_recorded(self, whole: pb.MetadataRecord) -> None:
         self._server_plan = server_plan_in(whole.server_plan_recorded)
@@ -448,6 +459,7 @@ class Replay:
         "broker_draining_changed": _broker_draining_changed,
         "move_goal_changed": _move_goal_changed,
         "broker_unregistered": _broker_unregistered,
+        "data_protection_changed": _data_protection_changed,
         "server_plan_recorded": _server_plan_recorded,
         "broker_config_changed": _broker_config_changed,
         "client_quota_changed": _client_quota_changed,

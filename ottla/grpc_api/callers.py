@@ -21,7 +21,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.system_clock import SystemClock
 from ottla.security.identity import ANONYMOUS
-from ottla.security.passwords import Passwords
+from ottla.security.passwords import Passwords, Proof
 from ottla.security.peer import principal_in
 from ottla.security.session import session_end_s
 
@@ -60,6 +60,8 @@ class Identified(NamedTuple):
     caller: Caller
     ends_s: float | None = None
     """When that has to be proved again, since 1970; ``None``: never."""
+    proof: Proof | None = None
+    """The credential with which the login ends."""
 
 
 class Callers:
@@ -100,7 +102,7 @@ class Callers:
         CLIENT_ID.set(client_id_in(metadata))
         if _AUTHORIZATION in metadata:
             try:
-                user, proof_ends_s = await self._user(metadata[_AUTHORIZATION])
+                user, proof_ends_s, proof = await self._user(metadata[_AUTHORIZATION])
             except (AuthenticationError, AuthenticationUnavailableError):
                 if self._checks_users:
                     raise
@@ -108,7 +110,7 @@ class Callers:
                 ends_s = session_end_s(
                     time.time(), proof_ends_s=proof_ends_s, session_max_ms=self._session_max_ms
                 )
-                return Identified(self._noted(Caller(f"User:{user}", host)), ends_s)
+                return Identified(self._noted(Caller(f"User:{user}", host)), ends_s, proof)
         principal = _certified(context.auth_context())
         if principal == ANONYMOUS and self._requires_user:
             raise AuthenticationError(
@@ -123,13 +125,13 @@ class Callers:
             emit(LOGGED_IN, principal=caller.principal, client=caller.host)
         return caller
 
-    async def _user(self, authorization: str | bytes) -> tuple[str, float | None]:
-        """Return who it is, and when that ends."""
+    async def _user(self, authorization: str | bytes) -> tuple[str, float | None, Proof | None]:
+        """Return who it is, when its token expires, and what its password has matched."""
         text = authorization if isinstance(authorization, str) else authorization.decode("latin-1")
         scheme, _, encoded = text.partition(" ")
         encoded = encoded.strip()
         if scheme.lower() == _BEARER and self._tokens is not None:
-            return await self._tokens.verify(encoded)
+            return *await self._tokens.verify(encoded), None
         if scheme.lower() != _BASIC:
             raise AuthenticationError(
                 f"this broker does not accept authorization of type {scheme[:20]!r}; send a user "
@@ -149,7 +151,8 @@ class Callers:
         if not known and not self._checks_users:
             raise AuthenticationError("no such user")  # at once: no client gets this error
         user, _, password = login.partition(":")
-        return await self._passwords.first_match_in_thread(known or [(user, password)]), None
+        proof = await self._passwords.first_match_in_thread(known or [(user, password)])
+        return proof.of.user, None, proof
 
 
 def client_id_in(metadata: Mapping[str, str | bytes]) -> str:

@@ -38,7 +38,7 @@ from ottla.runtime.broker_memory import BrokerMemory
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import work_for
 from ottla.runtime.waiting import wait_for_event
-from ottla.security.passwords import logged_reason
+from ottla.security.passwords import REVOKED, Credentials, Proof, logged_reason
 
 AUTHENTICATION_FAILED: Final = Event("grpc.authentication_failed", Severity.WARNING)
 """A client did not prove who it is; ``reason`` says what was wrong."""
@@ -73,6 +73,9 @@ rejected only if it is known that others lead."""
 
 _ALL_ROUTED: Final = ROUTED | ROUTED_READS
 
+_CHANGES_PASSWORDS: Final = "AlterUsers"
+"""The method that gets its response even if it has changed its own caller's password."""
+
 _HTTP_WRITES_BY_KEY: Final = frozenset({"http.PutKey", "http.DeleteKey"})
 """The requests that promise nothing was written after any typed error but ``OUTCOME_UNKNOWN``."""
 
@@ -88,16 +91,22 @@ class Interruptible:
         self._task: asyncio.Task[object] | None = None
         self._error: OttlaError | None = None
 
-    def begin(self, *, is_stream: bool) -> None:
-        """Make the current task interruptible, unless it is a stream that only watches the gate."""
+    def begin(self, *, is_stream: bool, proof: Proof | None = None) -> None:
+        """Make the current task interruptible; most streams only by the end of their ``proof``."""
+        self._task = asyncio.current_task()
         if not is_stream or self.method in _ALL_ROUTED:
-            self._task = asyncio.current_task()
             self._calls.interruptible[self] = None
+        if proof is not None and self.method != _CHANGES_PASSWORDS:
+            self._calls.proofs[self] = proof
+
+    def _forget(self) -> None:
+        self._calls.interruptible.pop(self, None)
+        self._calls.proofs.pop(self, None)
 
     def interrupt(self, reason: str) -> None:
         """Cancel the work."""
         assert self._task is not None, "not being served"
-        self._calls.interruptible.pop(self, None)
+        self._forget()
         if self.method in _HTTP_WRITES_BY_KEY:
             self._error = unknown_outcome(f"the request was interrupted: {reason}")
         else:
@@ -108,7 +117,7 @@ class Interruptible:
 
     def end(self, error: BaseException | None) -> BaseException | None:
         """Return the error for the client, given the one that has ended the work."""
-        self._calls.interruptible.pop(self, None)
+        self._forget()
         if self._error is not None and isinstance(error, asyncio.CancelledError):
             assert self._task is not None
             if not self._task.uncancel():  # otherwise the client has cancelled it too
@@ -116,15 +125,15 @@ class Interruptible:
         return error
 
     @contextmanager
-    def during(self, *, is_stream: bool) -> Iterator[None]:
+    def during(self, *, is_stream: bool, proof: Proof | None = None) -> Iterator[None]:
         """Begin and end around a block, which raises the error of an interruption."""
-        self.begin(is_stream=is_stream)
+        self.begin(is_stream=is_stream, proof=proof)
         try:
             yield
         except asyncio.CancelledError as error:
             raise self.end(error) or error from None
         finally:
-            self._calls.interruptible.pop(self, None)
+            self._forget()
 
 
 class Calls:
@@ -147,6 +156,8 @@ class Calls:
         self.interruptible: Final[dict[Interruptible, None]] = {}
         """The calls being served, except most streams, which watch the gate. They are in order, so
         that a simulation is repeatable."""
+        self.proofs: Final[dict[Interruptible, Proof]] = {}
+        """The calls and streams being served whose clients have logged in with a password."""
         self.staleness: Staleness | None = None
         """Why this broker's metadata is stale."""
         self.has_controller: Callable[[], bool] = bool
@@ -179,6 +190,11 @@ class Calls:
         """End the calls that depend on the current leaders."""
         for call in [each for each in self.interruptible if each.method in _ALL_ROUTED]:
             call.interrupt(f"{reason}; retry on another broker")
+
+    def end_revoked_logins(self, credentials: Credentials) -> None:
+        """End the calls and streams whose passwords are no longer among ``credentials``."""
+        for call in [each for each, proof in self.proofs.items() if proof.is_revoked(credentials)]:
+            call.interrupt(REVOKED)
 
     def refusal(self, method: str) -> BrokerNotAvailableError | None:
         """Return why the request that was :meth:`opened` last is not served; ``None``: it is."""
@@ -225,6 +241,7 @@ class Call:
         "_context",
         "_instruments",
         "_method",
+        "_proof",
         "_session_ends_s",
         "_started",
         "_waited_s",
@@ -241,6 +258,7 @@ class Call:
         self._started = 0.0
         self._waited_s = 0.0
         self._session_ends_s: float | None = None
+        self._proof: Proof | None = None
         self._connected: tuple[str, Caller] | None = None
         self._work = Interruptible(method, calls)
 
@@ -252,14 +270,19 @@ class Call:
         self._started = time.perf_counter()
         self._opened()
         self._calls.opened()
-        refusal = self._calls.refusal(self._method) or await self._unidentified()
+        try:
+            refusal = self._calls.refusal(self._method) or await self._unidentified()
+        except asyncio.CancelledError:  # the client gave up while its password was checked
+            self._finished(CANCELLED)
+            self._calls.closed()
+            raise
         refusal = refusal or self._one_connection_too_many()
         if refusal is not None:
             try:
                 await self._fail(refusal)
             finally:
                 self._calls.closed()
-        self._work.begin(is_stream=isinstance(self, StreamCall))
+        self._work.begin(is_stream=isinstance(self, StreamCall), proof=self._proof)
         return self
 
     async def log_in(self) -> None:
@@ -277,7 +300,8 @@ class Call:
         if self._calls.callers is None:
             return None
         try:
-            caller, self._session_ends_s = await self._calls.callers.caller_of(self._context)
+            identified = await self._calls.callers.caller_of(self._context)
+            caller, self._session_ends_s, self._proof = identified
             CALLER.set(caller)
             work_for(caller.principal, CLIENT_ID.get(), caller.host)
         except (AuthenticationError, AuthenticationUnavailableError) as error:

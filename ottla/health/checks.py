@@ -38,6 +38,7 @@ Check = Callable[[Facts], Iterator[Finding]]
 
 CHECKS: Final[tuple[Check, ...]] = (
     cluster_checks.check_brokers,
+    access_checks.check_entrances,
     plan_checks.check_missing_servers,
     degradation_checks.check_demotions,
     degradation_checks.check_delays,

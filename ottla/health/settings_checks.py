@@ -19,11 +19,9 @@ from ottla.model.wording import as_size, counted, named
 
 ALIKE: Final = (
     "allow.everyone.if.no.acl.found",
-    "authorizer.enable",
     "auto.create.topics.enable",
     "default.replication.factor",
     "delete.topic.enable",
-    "grpc.authentication.required",
     "log.cleanup.policy",
     "log.retention.bytes",
     "log.retention.ms",

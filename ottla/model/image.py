@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.acl_set import AclSet
 from ottla.model.archive import Archive, ClusterArchive
+from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.demotion import Demotion
 from ottla.model.ids import (
@@ -34,7 +35,7 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.model.limits import REPLICAS_IN_SYNC_FOR_FAILOVER
-from ottla.model.metadata_levels import FIRST_LEVEL
+from ottla.model.metadata_levels import DATA_PROTECTION, FIRST_LEVEL
 from ottla.model.moves import MoveGoal
 from ottla.model.registry import EMPTY_REGISTRY, Registry
 from ottla.model.server_plan import ServerPlan
@@ -268,6 +269,8 @@ class ClusterImage:
     """The rules of access control."""
     user_credentials: Mapping[UserMechanism, ScramCredential] = field(default_factory=dict)
     """How users prove their passwords."""
+    data_protection: DataProtection | None = None
+    """What brokers have recorded; see :attr:`required_protection`."""
     registry: Registry = field(default_factory=lambda: EMPTY_REGISTRY)
     """Schemas and their subjects."""
     move_goals: tuple[MoveGoal, ...] = ()
@@ -280,9 +283,23 @@ class ClusterImage:
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 
     @property
+    def required_protection(self) -> DataProtection:
+        """What a broker must provide to serve this data.
+
+        Until that is recorded, rules show that the data is protected. So do users, at the levels
+        that have no record of it.
+        """
+        if self.data_protection is not None:
+            return self.data_protection
+        has_users = bool(self.user_credentials) and self.metadata_level < DATA_PROTECTION
+        return DataProtection(
+            restricts_clients=bool(self.acls) or has_users, enforces_rules=bool(self.acls)
+        )
+
+    @property
     def has_access_control(self) -> bool:
-        """Whether there are users or rules. The brokers' own settings decide if they apply."""
-        return bool(self.acls or self.user_credentials)
+        """Whether brokers must restrict their clients."""
+        return self.required_protection.restricts_clients
 
     def settings_of_broker(
         self, broker_id: BrokerId | None, configured: Mapping[str, str]

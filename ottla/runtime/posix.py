@@ -21,6 +21,7 @@ import io
 import os
 import resource
 import shutil
+import stat
 import struct
 import sys
 import threading
@@ -43,7 +44,6 @@ TEMPORARY_SUFFIX: Final = ".tmp"
 """What :meth:`PosixFileSystem.replace` adds to the name of the file it prepares."""
 
 _BUFFERS_PER_WRITE_MAX: Final = os.sysconf("SC_IOV_MAX") if "SC_IOV_MAX" in os.sysconf_names else 16
-_FILE_MODE: Final = 0o644
 _FLAG_REFUSALS: Final = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 """What file systems (and emulated kernels) answer that do not know a flag ``RWF_*``."""
 
@@ -271,6 +271,31 @@ class PosixDirectoryLock:
             self._descriptor = None
 
 
+def make_private_directory(path: Path) -> None:
+    """Create a directory and its missing parents, closed to other accounts."""
+    if not path.parent.exists():
+        make_private_directory(path.parent)
+    path.mkdir(mode=_private_mode(path.parent), exist_ok=True)
+
+
+def close_to_others(directory: Path) -> None:
+    """Make our own directory private if everyone can enter it, unless it is shared like /tmp."""
+    found = directory.stat()
+    is_ours = found.st_uid == os.geteuid() and not found.st_mode & stat.S_ISVTX
+    if is_ours and found.st_mode & stat.S_IRWXO:
+        directory.chmod(found.st_mode & ~(stat.S_IRWXG | stat.S_IRWXO))
+
+
+def _private_mode(parent: Path) -> int:
+    """Return the mode of a new directory. A group keeps the access that ``parent`` grants it."""
+    is_for_group = parent.stat().st_mode & (stat.S_IRGRP | stat.S_IRWXO) == stat.S_IRGRP
+    return 0o750 if is_for_group else 0o700
+
+
+def _file_mode(path: Path) -> int:
+    return _private_mode(path.parent) & 0o640
+
+
 class PosixFileSystem:
     """The operating system's tree of files; see :class:`ottla.runtime.files.FileSystem`."""
 
@@ -282,7 +307,7 @@ class PosixFileSystem:
 
     def open(self, path: Path, *, create: bool = False) -> PosixFile:
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
-        descriptor = os.open(path, flags, _FILE_MODE)
+        descriptor = os.open(path, flags, _file_mode(path) if create else 0)
         grown = self._preallocations.grown
         return PosixFile(
             path, descriptor, sync=self._syncs, read_at_once=self._read_at_once, grown=grown
@@ -294,7 +319,7 @@ class PosixFileSystem:
     def replace(self, path: Path, content: bytes) -> None:
         temporary = path.with_name(path.name + TEMPORARY_SUFFIX)
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
-        descriptor = os.open(temporary, flags, _FILE_MODE)
+        descriptor = os.open(temporary, flags, _file_mode(path))
         try:
             try:
                 _write(descriptor, [content], 0)
@@ -315,7 +340,7 @@ class PosixFileSystem:
         return sorted(entry.name for entry in path.iterdir())
 
     def make_directory(self, path: Path) -> None:
-        path.mkdir(parents=True, exist_ok=True)
+        make_private_directory(path)
 
     def rename(self, source: Path, target: Path) -> None:
         source.replace(target)
@@ -348,7 +373,7 @@ class PosixFileSystem:
         Raises :class:`BlockingIOError` with the holder's process id in its message.
         """
         path = directory / LOCK_FILE_NAME
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE)
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _file_mode(path))
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             os.ftruncate(descriptor, 0)

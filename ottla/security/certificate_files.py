@@ -80,9 +80,7 @@ class CertificateFiles:
         if tls.enabled and tls.ca is not None:
             from ottla.security.vouched_connections import VouchedConnections  # noqa: PLC0415
 
-            self.connections = VouchedConnections(
-                self.use(self._read_authorities), closes_expired=tls.closes_expired_connections
-            )
+            self.connections = VouchedConnections(self.use(self._read_authorities))
 
     def use(self, make: Callable[[], T]) -> Current[T]:
         """Make something of the files, and return what gives the newest.

@@ -51,6 +51,11 @@ def has_certificate(authentication: Mapping[str, Iterable[bytes]]) -> bool:
     return _CERTIFICATE in authentication or _COMMON_NAME in authentication
 
 
+def is_broker_name(name: str) -> bool:
+    """Return whether a certificate's common name has the form of a broker's."""
+    return _BROKER_NAME.match(name) is not None
+
+
 def broker_of(authentication: Mapping[str, Iterable[bytes]]) -> BrokerId | None:
     """Return the broker that a certificate was made for; ``None`` if it is not a broker's."""
     match = _BROKER_NAME.match(common_name(authentication) or "")

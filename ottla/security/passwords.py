@@ -11,7 +11,7 @@ import hashlib
 import hmac
 import secrets
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
 from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
@@ -27,6 +27,20 @@ _SALT_BYTES: Final = 20
 Credentials = Mapping[UserMechanism, ScramCredential]
 _Attempt = tuple[str, str, ScramMechanism, ScramCredential]
 """A user, a password, and a credential to check it against."""
+
+
+REVOKED: Final = "the user's password was changed or removed"
+
+
+class Proof(NamedTuple):
+    """The credential that a client's password has matched. Its login ends with that."""
+
+    of: UserMechanism
+    credential: ScramCredential
+
+    def is_revoked(self, credentials: Credentials) -> bool:
+        """Whether the password has been set again or removed."""
+        return credentials.get(self.of) != self.credential
 
 
 class WrongCredentialsError(AuthenticationError):
@@ -83,26 +97,24 @@ class Passwords:
         """What was right before, because finding that out takes milliseconds: the password's
         fingerprint with a key of this process, and the credential that it was right for."""
 
-    def check(self, user: str, password: str) -> None:
-        """Raise :exc:`WrongCredentialsError` unless it is a password of the user."""
-        self.first_match([(user, password)])
+    def check(self, user: str, password: str) -> Proof:
+        """Raise :exc:`WrongCredentialsError` unless it is a password of the user.
 
-    def first_match(self, logins: Sequence[tuple[str, str]]) -> str:
-        """Return the user of the first pair of user and password that is right.
-
-        A user may have another password for each mechanism, and either counts. Raises
-        :exc:`WrongCredentialsError`.
+        A user may have another password for each mechanism, and either counts.
         """
+        logins = [(user, password)]
         attempts = self._attempts(logins)
         return self._remembered(attempts) or self._accept(_first_right(attempts), logins)
 
-    async def first_match_in_thread(self, logins: Sequence[tuple[str, str]]) -> str:
-        """Like :meth:`first_match`, but hash outside the event loop, one login at a time.
+    async def first_match_in_thread(self, logins: Sequence[tuple[str, str]]) -> Proof:
+        """Find the first pair of user and password that passes :meth:`check`.
+
+        This hashes outside the event loop, one login at a time.
 
         Raises :exc:`AuthenticationUnavailableError` if too many logins are waiting.
         """
-        if user := self._remembered(self._attempts(logins)):
-            return user
+        if proof := self._remembered(self._attempts(logins)):
+            return proof
         try:
             async with asyncio.timeout(LOGIN_WAIT_MAX_S):
                 await self._hashing.acquire()
@@ -126,20 +138,27 @@ class Passwords:
             for mechanism in ScramMechanism
         ]
 
-    def _remembered(self, attempts: Sequence[_Attempt]) -> str | None:
-        for user, password, _, credential in attempts:
+    def _remembered(self, attempts: Sequence[_Attempt]) -> Proof | None:
+        for user, password, mechanism, credential in attempts:
             if self._checked.get(self._fingerprint(user, password)) == credential:
-                return user
+                return Proof(UserMechanism(user, mechanism), credential)
         return None
 
-    def _accept(self, right: _Attempt | None, logins: Sequence[tuple[str, str]]) -> str:
+    def _accept(self, right: _Attempt | None, logins: Sequence[tuple[str, str]]) -> Proof:
         if right is None:
             raise WrongCredentialsError(self.why_wrong(logins[0][0]))
-        user, password, _, credential = right
+        user, password, mechanism, credential = right
         if len(self._checked) >= 2 * len(self._credentials()):
             self._checked.clear()  # at least half are of changed passwords or deleted users
         self._checked[self._fingerprint(user, password)] = credential
-        return user
+        return self.proof(user, mechanism, credential)
+
+    def proof(self, user: str, mechanism: ScramMechanism, matched: ScramCredential) -> Proof:
+        """Complete a login; raises :exc:`AuthenticationUnavailableError` if it must be repeated."""
+        proof = Proof(UserMechanism(user, mechanism), matched)
+        if proof.is_revoked(self._credentials()):
+            raise AuthenticationUnavailableError(f"{REVOKED} during the login; retry")
+        return proof
 
     def has_user(self, user: str) -> bool:
         """Whether the user has a password."""

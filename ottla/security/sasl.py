@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from ottla.model.errors import AuthenticationError
 from ottla.model.users import ScramMechanism
-from ottla.security.passwords import Passwords
+from ottla.security.passwords import Passwords, Proof
 from ottla.security.scram import ACTS_FOR_ANOTHER, ScramExchange
 from ottla.security.session import Mechanisms
 
@@ -38,6 +38,7 @@ class PlainExchange:
     def __init__(self, passwords: Passwords) -> None:
         self._passwords = passwords
         self.user: str | None = None
+        self.proof: Proof | None = None
 
     async def step(self, message: bytes) -> bytes:
         try:
@@ -46,13 +47,15 @@ class PlainExchange:
             raise AuthenticationError("the PLAIN message is malformed") from None
         if identity not in ("", user):
             raise AuthenticationError(ACTS_FOR_ANOTHER)
-        self._passwords.check(user, password)
+        self.proof = self._passwords.check(user, password)
         self.user = user
         return b""
 
 
 class BearerExchange:
     """A token of an OpenID Connect provider (RFC 7628)."""
+
+    proof: Proof | None = None
 
     def __init__(self, tokens: TokenVerifier) -> None:
         self._tokens = tokens

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from ottla.model.errors import AuthenticationError
 from ottla.model.users import ScramCredential, ScramMechanism
-from ottla.security.passwords import Passwords, WrongCredentialsError
+from ottla.security.passwords import Passwords, Proof, WrongCredentialsError
 
 _NAME: Final = r"(?:[^=,]|=2C|=3D)+"
 _NONCE: Final = r"[\x21-\x2b\x2d-\x7e]+"
@@ -64,6 +64,7 @@ class ScramExchange:
         self._mechanism = mechanism
         self._challenge: _Challenge | None = None
         self.user: str | None = None
+        self.proof: Proof | None = None
 
     async def step(self, message: bytes) -> bytes:
         """See :class:`~ottla.security.session.Exchange`."""
@@ -126,6 +127,7 @@ class ScramExchange:
             ) from None
         if not hmac.compare_digest(hashlib.new(digest, client_key).digest(), credential.stored_key):
             raise WrongCredentialsError(self._passwords.why_wrong(challenge.user, self._mechanism))
+        self.proof = self._passwords.proof(challenge.user, self._mechanism, credential)
         self.user = challenge.user
         return f"v={_base64(hmac.digest(credential.server_key, signed, digest))}"
 

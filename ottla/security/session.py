@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from ottla.model.errors import AuthenticationError
+from ottla.security.passwords import Proof
 
 
 class Exchange(Protocol):
@@ -14,6 +15,10 @@ class Exchange(Protocol):
     @property
     def user(self) -> str | None:
         """Who it is; ``None``: not proved yet."""
+
+    @property
+    def proof(self) -> Proof | None:
+        """The credential that the user's password has matched, if it has used one."""
 
     @property
     def ends_s(self) -> float | None:
@@ -57,6 +62,7 @@ class SaslSession:
     """The proof of one connection."""
 
     __slots__ = (
+        "changes_passwords",
         "deadline_s",
         "ends_s",
         "exchange",
@@ -65,6 +71,7 @@ class SaslSession:
         "logged_in",
         "mechanisms",
         "principal",
+        "proof",
         "session_max_ms",
     )
 
@@ -74,6 +81,10 @@ class SaslSession:
         self.mechanisms, self.session_max_ms = sasl
         self.principal: str | None = None
         """Who the client is; ``None`` until it has proved it."""
+        self.proof: Proof | None = None
+        """The credential with which the login ends."""
+        self.changes_passwords = False
+        """A request to change passwords is under way. It gets its response in any case."""
         self.deadline_s: float | None = None
         """When the client has to prove it again, on the monotonic clock; ``None``: never."""
         self.ends_s: float | None = None

@@ -1,8 +1,9 @@
-"""Closes the connections that a withdrawn CA has vouched for.
+"""Closes the connections that a withdrawn CA has vouched for, or whose certificate has expired.
 
 TLS checks a certificate only in the handshake, and removing a CA is the only way to revoke one. So
 every listener records each client's certificates, with the CAs that were trusted at the time. When
-one of those is gone, the certificates are judged again. Optionally, their expiry counts too.
+one of those is gone, the certificates are judged again. A client's connection also ends
+with its certificate. That of a broker does not, so that replication outlasts a late renewal.
 
 A guard without its proof is closed. So at a withdrawal, two kinds of valid connections are closed
 once as well: those on gRPC's own ports that have made no call, because gRPC reveals a certificate
@@ -25,6 +26,7 @@ from cryptography import x509
 from ottla.runtime.dropping import Ends, drop_where
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.security.chains import Authorities, certificates_of, is_vouched_for
+from ottla.security.identity import is_broker_name
 
 CONNECTION_CLOSED: Final = Event("tls.connection_closed", Severity.WARNING)
 
@@ -44,10 +46,9 @@ class _Record(NamedTuple):
 class VouchedConnections:
     """Of one broker. :meth:`review` runs on a thread, beside the other methods."""
 
-    def __init__(self, authorities: Callable[[], Authorities], *, closes_expired: bool) -> None:
+    def __init__(self, authorities: Callable[[], Authorities]) -> None:
         """``authorities`` returns those that new handshakes trust."""
         self._authorities = authorities
-        self._closes_expired = closes_expired
         self._reviewed = authorities()
         self._records: dict[Ends, _Record] = {}
         self._grpc_ports: set[int] = set()
@@ -128,16 +129,16 @@ class VouchedConnections:
 
     def _objection(self, record: _Record, *, current: Authorities, now_ms: int) -> str:
         """Return why a connection must be closed; empty if it need not."""
-        is_doubtful = not record.trusted <= current
-        if not is_doubtful and not self._closes_expired:
-            return ""
         certificates = certificates_of(record.certificates)
-        if is_doubtful and not is_vouched_for(certificates, current):
+        if not record.trusted <= current and not is_vouched_for(certificates, current):
             return _WITHDRAWN
-        if self._closes_expired and any(_has_expired(each, now_ms) for each in certificates[:1]):
+        if any(_is_of_expired_client(each, now_ms) for each in certificates[:1]):
             return _EXPIRED
         return ""
 
 
-def _has_expired(certificate: x509.Certificate, now_ms: int) -> bool:
-    return certificate.not_valid_after_utc.timestamp() * 1000 < now_ms
+def _is_of_expired_client(certificate: x509.Certificate, now_ms: int) -> bool:
+    if certificate.not_valid_after_utc.timestamp() * 1000 >= now_ms:
+        return False
+    names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    return not any(is_broker_name(str(each.value)) for each in names)

@@ -32,7 +32,7 @@ def take_instance(parent: Path, application: str) -> Instance:
     folder = parent / re.sub(r"^\.", "%2E", quote(application, safe=""))
     for number in count(1):
         directory = folder / str(number)
-        directory.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         descriptor = os.open(directory / "id", os.O_RDWR | os.O_CREAT, 0o600)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -66,6 +66,7 @@ class MetadataRecord(_message.Message):
     GROUP_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    DATA_PROTECTION_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_ADDED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_RETIRED_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_VERSION_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +97,7 @@ class MetadataRecord(_message.Message):
     group_config_changed: GroupConfigChanged
     acl_changed: AclChanged
     scram_credential_changed: ScramCredentialChanged
+    data_protection_changed: DataProtectionChanged
     schema_added: SchemaAdded
     schema_retired: SchemaRetired
     schema_version_changed: SchemaVersionChanged
@@ -104,7 +106,7 @@ class MetadataRecord(_message.Message):
     voters_changed: VotersChanged
     archive_changed: ArchiveChanged
     cluster_archive_changed: ClusterArchiveChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -349,6 +351,16 @@ class ServerPlanRecorded(_message.Message):
     has_ancestors: bool
     removed_servers: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, revision: _Optional[int] = ..., installed_on: _Optional[str] = ..., has_ancestors: _Optional[bool] = ..., removed_servers: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class DataProtectionChanged(_message.Message):
+    __slots__ = ("restricts_clients", "requires_logins", "enforces_rules")
+    RESTRICTS_CLIENTS_FIELD_NUMBER: _ClassVar[int]
+    REQUIRES_LOGINS_FIELD_NUMBER: _ClassVar[int]
+    ENFORCES_RULES_FIELD_NUMBER: _ClassVar[int]
+    restricts_clients: bool
+    requires_logins: bool
+    enforces_rules: bool
+    def __init__(self, restricts_clients: _Optional[bool] = ..., requires_logins: _Optional[bool] = ..., enforces_rules: _Optional[bool] = ...) -> None: ...
 
 class BrokerConfigChanged(_message.Message):
     __slots__ = ("broker_id", "key", "value")

@@ -39,7 +39,6 @@ SERVED, REJECTED, ABSENT = {"served"}, {"rejected"}, {"absent"}
 
 OLD, NEW = "old-" * 8, "new-" * 8
 SECRET = {"inter.broker.secret.value": OLD}
-REQUIRED = {"inter.broker.authentication.required": "true"}
 RULES = {"authorizer.enable": "true", "super.users": "User:ANONYMOUS"}
 TLS = {"ssl.certificate.location": "{}/broker-0.pem", "ssl.key.location": "{}/broker-0-key.pem"}
 MUTUAL_TLS = {**TLS, "ssl.ca.location": "{}/ca.pem"}
@@ -164,7 +163,6 @@ async def test_cluster_without_restrictions_needs_no_proof(cluster):
         ({**RULES, "allow.everyone.if.no.acl.found": "true"}, False),
         ({"grpc.authentication.required": "true"}, False),
         ({"listeners": "SASL_PLAINTEXT://127.0.0.1:0"}, False),
-        (REQUIRED, False),
         ({**RULES, **TLS}, True),
         ({**RULES, **MUTUAL_TLS, "ssl.client.auth": "none"}, True),
         ({**MUTUAL_TLS, "grpc.security.protocol.map": "ONE:PLAINTEXT"}, False),

@@ -72,7 +72,10 @@ async def test_metrics_need_a_user_who_may_describe_the_cluster(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("settings", "of_strangers"), [(RULES, 200), (LOGIN, 401)])
+@pytest.mark.parametrize(
+    ("settings", "of_strangers"),
+    [(RULES | {"http.metrics.authentication.required": "false"}, 200), (RULES, 401)],
+)
 async def test_only_the_listed_principals_see_names_in_metrics(tmp_path, settings, of_strangers):
     async def scrape(*arguments, **options):
         code, page = await fetch(made, "/metrics", *arguments, **options)

@@ -141,7 +141,7 @@ async def test_second_login_cannot_use_bare_tokens(broker):
 
 async def test_token_that_cannot_be_checked_is_retriable_by_both_protocols(provider, tmp_path):
     missing = (tmp_path / "keys").as_uri()
-    broker = SecuredBroker({"sasl.oauthbearer.jwks.endpoint.url": missing})
+    broker = SecuredBroker(provider.settings() | {"sasl.oauthbearer.jwks.endpoint.url": missing})
     token = provider.token(USER)
     await broker.start()
     try:

@@ -24,7 +24,8 @@ def brokers(tmp_path):
             configure(broker, "node.id", broker_id)
             configure(broker, "log.ephemeral", "true")
             configure(broker, "inter.broker.secret.location", tmp_path / "secret")
-            configure(broker, "inter.broker.authentication.required", "true")
+            configure(broker, "authorizer.enable", "true")
+            configure(broker, "super.users", "User:ANONYMOUS")
             if made:
                 configure(broker, "controller.quorum.bootstrap.servers", made[-1].grpc_address)
             stack.callback(broker.leave)

@@ -117,6 +117,7 @@ class ContainerCluster:
         voters = ",".join(f"{i}@{_back_name(i)}:{GRPC_PORT}" for i in range(BROKERS))
         return {
             "OTTLA_NODE_ID": str(broker_id),
+            "OTTLA_ALLOW_OPEN_LISTENERS": "true",
             "OTTLA_CONTROLLER_QUORUM_VOTERS": voters,
             "OTTLA_GRPC_LISTEN": f"0.0.0.0:{GRPC_PORT}",
             "OTTLA_GRPC_ADVERTISED": f"127.0.0.1:{self._grpc_ports[broker_id]}",

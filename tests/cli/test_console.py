@@ -19,7 +19,7 @@ def config_of(settings: dict[str, str]) -> BrokerConfig:
     return broker_config({"log.dir": "/data", **settings})
 
 
-@pytest.mark.parametrize("settings", [{}, OPEN, {"authorizer.enable": "true"}, CERTIFICATE])
+@pytest.mark.parametrize("settings", [{}, OPEN, {"authorizer.enable": "true"}])
 def test_console_is_served(settings: dict[str, str]) -> None:
     assert why_closed(config_of(settings)) is None
 
@@ -29,6 +29,7 @@ def test_console_is_served(settings: dict[str, str]) -> None:
     [
         ({"http.console.enable": "false"}, "http.console.enable"),
         ({**OPEN, "authorizer.enable": "true"}, "Passwords"),
+        (CERTIFICATE, "client certificate"),
         ({**OPEN, **CERTIFICATE}, "client certificate"),
         ({"http.listen": "0.0.0.0:8092"}, "this machine only"),
     ],
@@ -53,7 +54,7 @@ LOGINS = {**RULES, "listeners": "SASL_SSL://0.0.0.0:9092"}
         ({}, True),
         (RULES, True),
         ({**LOGINS, "ssl.client.auth": "required"}, True),
-        ({"ssl.client.auth": "unless-login"}, True),
+        ({"ssl.client.auth": "unless-login"}, False),
         (LOGINS, False),
         ({**RULES, "ssl.client.auth": "none"}, False),
     ],

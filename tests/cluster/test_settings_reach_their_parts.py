@@ -35,6 +35,8 @@ LOOKED_UP = {
     "sasl.oauthbearer.expected.audience": "test_tokens",
     "sasl.oauthbearer.sub.claim.name": "test_tokens",
     "sasl.oauthbearer.clock.skew.seconds": "test_tokens",
+    "allow.open.listeners": "test_broker_command",
+    "data.protection.reset": "test_protected_data",
     "archive.embedded": "test_archives",
     "authorizer.enable": "test_access_control",
     "authorizer.metrics.names.enable": "test_metrics",
@@ -84,7 +86,6 @@ LOOKED_UP = {
     "ssl.certificate.location": "test_tls",
     "ssl.certificate.hosts.check.enable": "test_certificate_checks",
     "ssl.client.auth": "test_tls",
-    "ssl.expired.connections.close.enable": "test_vouched_connections",
     "ssl.key.location": "test_tls",
     "unclean.leader.election.enable": "test_leaders",
 }

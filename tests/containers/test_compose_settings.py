@@ -18,3 +18,9 @@ def test_broker_has_a_replication_port(service):
     config = load_broker_config(file=None, environment=environment, flags=[])
 
     assert config.listeners.replication == Address("0.0.0.0", 7292)
+
+
+def test_rest_port_of_the_connect_worker_is_closed_to_other_containers():
+    services = yaml.safe_load((ROOT / "docker-compose.connect.yml").read_text())["services"]
+
+    assert "--host" not in services["connect"]["command"]

@@ -64,6 +64,7 @@ def limited(docker_engine: Any) -> Iterator[Limited]:
     container = docker_engine.containers.create(
         "ottla",
         name=f"ottla-test-memory-{os.getpid()}",
+        environment={"OTTLA_ALLOW_OPEN_LISTENERS": "true"},
         mem_limit=LIMIT_BYTES,
         memswap_limit=LIMIT_BYTES,
         ports={f"{port}/tcp": ("127.0.0.1", None) for port in (7092, 8092, 9092)},

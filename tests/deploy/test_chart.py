@@ -61,7 +61,7 @@ def helm(tmp_path):
 
     def helm(command, values, **options):
         file = tmp_path / "values.json"
-        file.write_text(json.dumps(values))
+        file.write_text(json.dumps({"allowPlaintext": "tls" not in values, **values}))
         return run(f"helm {command} {CHART} --values {file}", **options)
 
     return helm
@@ -239,6 +239,20 @@ def test_service_monitor_scrapes_each_broker_once_even_if_it_is_not_ready(render
     assert endpoint["relabelings"][0]["replacement"].startswith("ottla")
 
 
+def test_service_monitor_logs_in_as_a_principal_that_may_read_the_metrics(render, settings):
+    (endpoint,) = render(EVERYTHING)["ServiceMonitor", "ottla"]["spec"]["endpoints"]
+
+    assert endpoint["tlsConfig"]["cert"]["secret"]["key"] == "prometheus.pem"
+    assert settings(EVERYTHING)["authorizer.metrics.names.principals"] == "User:CN=prometheus"
+
+
+@pytest.mark.parametrize(("values", "is_open"), [({}, True), (TLS, False)])
+def test_only_a_trial_lets_the_image_open_its_listeners(render, values, is_open):
+    (broker,) = render(values)["StatefulSet", "ottla"]["spec"]["template"]["spec"]["containers"]
+
+    assert ({"name": "OTTLA_ALLOW_OPEN_LISTENERS", "value": "true"} in broker["env"]) == is_open
+
+
 def test_brokers_get_the_archives_location_and_keys(settings, render):
     (broker,) = render(BUCKETS)["StatefulSet", "ottla"]["spec"]["template"]["spec"]["containers"]
 
@@ -319,6 +333,7 @@ def rule(**fields):
     ("values", "reason"),
     [
         ({"voters": 2}, "/voters"),
+        ({"allowPlaintext": False}, "set tls.secretName, or allowPlaintext=true"),
         ({"replicas": 1}, "needs voters=1"),
         ({"storage": {"size": "20GB"}}, "/storage/size"),
         ({"settings": {"log.retension.hours": 1}}, "is not a broker setting"),

@@ -2,8 +2,9 @@
 
 import pytest
 
-from ottla.broker.http_login import check_transport, requires_user
+from ottla.broker.http_login import check_transport
 from ottla.config.broker_config import BadConfigurationError, broker_config
+from ottla.config.entrances import http_needs_login
 from ottla.http.client import Client
 from ottla.http.errors import HttpRequestError
 
@@ -45,12 +46,12 @@ def test_exposed_port_serves_the_api_only_on_request(settings, is_enabled):
     ids=str,
 )
 def test_restricted_cluster_requires_a_user(settings):
-    assert requires_user(config(settings))
+    assert http_needs_login(config(settings))
 
 
 @pytest.mark.parametrize("settings", [EXPOSED, TLS, RULES], ids=str)
 def test_anonymous_client_is_left_to_the_rules_otherwise(settings):
-    assert not requires_user(config(settings))
+    assert not http_needs_login(config(settings))
 
 
 @pytest.mark.parametrize(

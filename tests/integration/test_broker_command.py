@@ -52,6 +52,21 @@ def test_broker_that_is_open_to_other_machines_says_so_and_what_to_do(tmp_path: 
         assert "ssl.ca.location ('ottla certs create' creates the files)" in warning
 
 
+def test_broker_that_may_not_be_open_refuses_to_start_and_names_both_remedies(tmp_path):
+    settings = ["grpc.listen=0.0.0.0:0", "http.listen=127.0.0.1:0", "listeners="]
+    done = subprocess.run(
+        [sys.executable, "-m", "ottla", "broker", "--data", tmp_path]
+        + [f"--set={each}" for each in (*settings, "allow.open.listeners=false")],
+        capture_output=True,
+        text=True,
+        timeout=50,
+        check=False,
+    )
+
+    assert done.returncode == 1
+    assert re.search("ottla certs create.*OTTLA_ALLOW_OPEN_LISTENERS=true", done.stderr)
+
+
 @pytest.mark.slow
 def test_diagnostics_have_the_form_and_the_level_that_are_set(tmp_path: Path) -> None:
     with BrokerProcess(

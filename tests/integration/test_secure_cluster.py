@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -79,3 +81,38 @@ async def test_profile_of_the_administrator_is_for_both_protocols(secure: Secure
 
     assert outcomes == [None]
     assert profile.stat().st_mode & 0o077 == 0
+
+
+def secured(directory: Path) -> BrokerProcess:
+    return BrokerProcess(
+        data_directory=directory, kafka_name="SASL_SSL", arguments=("--secure",), launcher=launch
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("keeps_profile", [True, False])
+async def test_restart_keeps_the_administrators_new_password(tmp_path, keeps_profile) -> None:
+    profile = tmp_path / "certs" / "admin.toml"
+    with secured(tmp_path):
+        async with Admin(profile=str(profile)) as admin:
+            await admin.set_password("admin", "changed")
+    if not keeps_profile:
+        profile.unlink()
+
+    with secured(tmp_path) as broker:
+        async with Admin(profile=str(profile), username="admin", password="changed") as admin:
+            assert "admin" in await admin.list_users()
+        assert ("write the new one there" in broker.stderr()) == keeps_profile
+
+
+@pytest.mark.slow
+async def test_restart_does_not_bring_back_a_removed_administrator(tmp_path, capsys) -> None:
+    with secured(tmp_path):
+        async with Admin(profile=str(tmp_path / "certs" / "admin.toml")) as admin:
+            await admin.delete_user("admin")
+
+    with secured(tmp_path) as broker:
+        known = ["--bootstrap", broker.grpc_address, "--certs", str(tmp_path / "certs")]
+        assert await asyncio.to_thread(run, ["user", "list", "--json", *known]) == 0
+
+    assert json.loads(capsys.readouterr().out) == []

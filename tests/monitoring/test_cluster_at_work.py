@@ -36,6 +36,7 @@ def cluster(job, tmp_path_factory):
     certificates = tmp_path_factory.mktemp("certificates")
     make_certificates(certificates, brokers=4, hosts=(), clients=("client",), days=365)
     settings = {"archive.location": str(tmp_path_factory.mktemp("archive"))}
+    settings["http.metrics.authentication.required"] = "false"
     with cluster_of(job, settings, certificates=certificates) as started:
         yield started
 

@@ -4,10 +4,10 @@ import socket
 
 import pytest
 
-from ottla.broker.http_login import requires_user
 from ottla.broker.registry_port import listen_for_registry, registry_urls
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BadConfigurationError, broker_config
+from ottla.config.entrances import http_needs_login
 from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from tests.cluster.world import SlowDisk
@@ -52,7 +52,7 @@ def test_invalid_address_is_rejected(settings):
 
 
 def test_registry_that_other_machines_reach_needs_a_login_under_acls():
-    assert requires_user(config({"authorizer.enable": "true"}), Address("10.0.0.1", 8081))
+    assert http_needs_login(config({"authorizer.enable": "true"}), Address("10.0.0.1", 8081))
 
 
 @pytest.mark.parametrize(

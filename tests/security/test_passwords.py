@@ -46,7 +46,7 @@ async def test_password_is_hashed_outside_the_event_loop_and_only_once():
     asyncio.get_running_loop().set_default_executor(threads := CountingExecutor())
 
     for _ in range(2):
-        assert await passwords.first_match_in_thread([("ann", "secret")]) == "ann"
+        assert (await passwords.first_match_in_thread([("ann", "secret")])).of.user == "ann"
 
     assert threads.calls == 1
     kept[UserMechanism("ann", SHA_256)] = credential_for("changed", SHA_256)

@@ -10,6 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from ottla.config.access_settings import TokenConfig
+from ottla.config.broker_config import BadConfigurationError, broker_config
 from ottla.model.errors import AuthenticationError
 from ottla.security.sasl import BearerExchange
 from ottla.security.tokens import TokenVerifier
@@ -84,10 +85,12 @@ async def test_token_without_a_required_claim_is_rejected(provider, claim):
         await verifier_of(provider).verify(signed(provider.keys["first"], without=claim))
 
 
-async def test_issuer_and_audience_are_checked_only_if_they_are_configured(provider):
-    verifier = verifier_of(provider, issuer="", audiences=())
+@pytest.mark.parametrize("claim", ["issuer", "audience"])
+def test_broker_accepts_no_tokens_without_an_expected_issuer_and_audience(provider, claim):
+    key = f"sasl.oauthbearer.expected.{claim}"
 
-    assert (await verifier.verify(provider.token("ann", iss="x", aud="y"))).user == "ann"
+    with pytest.raises(BadConfigurationError, match=f"{key} is not"):
+        broker_config({"log.dir": "/data", **provider.settings(), key: ""})
 
 
 async def test_clock_skew_extends_a_token_by_that_much_only(provider):

@@ -27,7 +27,9 @@ from ottla.security.tokens import TOKEN_KEYS_STALE_WAIT_MS, TokenVerifier
 from tests.cluster.world import ManualClock
 
 OLD, NEW = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
-RULES = TokenConfig(keys_url="", issuer="", audiences=(), user_claim="sub", clock_skew_s=0)
+RULES = TokenConfig(
+    keys_url="", issuer="us", audiences=("ottla",), user_claim="sub", clock_skew_s=0
+)
 SERIALS = itertools.count()
 FAILURES = [
     ConnectionRefusedError(),
@@ -47,7 +49,8 @@ def jwk(key, algorithm="ES256", **members):
 
 
 def token(key=OLD, kid="old", algorithm="ES256", **claims):
-    content = {"sub": "ann", "exp": int(time.time()) + 600, "jti": next(SERIALS), **claims}
+    content = {"sub": "ann", "exp": int(time.time()) + 600, "jti": next(SERIALS)}
+    content |= {"iss": "us", "aud": "ottla", **claims}
     return jwt.encode(content, key, algorithm, headers={"kid": kid} if kid else None)
 
 

@@ -191,10 +191,10 @@ def is_closed(client):
     return False
 
 
-@pytest.mark.parametrize("closes_expired", [False, True])
+@pytest.mark.parametrize("name", ["ann", "broker-1"])
 @pytest.mark.parametrize("after_ms", [-1, 1])
-def test_expiry_closes_a_connection_only_on_request(pair, tmp_path, closes_expired, after_ms):
-    (client, ends), ann = pair, issue("CN=ann", NEW)
+def test_expiry_closes_a_connection_unless_it_is_a_brokers(pair, tmp_path, name, after_ms):
+    (client, ends), ann = pair, issue(f"CN={name}", NEW)
     own, key = issue("CN=broker-0", NEW).write(tmp_path, "broker")
     (tmp_path / "ca.pem").write_bytes(NEW.pem)
     settings = {
@@ -203,19 +203,18 @@ def test_expiry_closes_a_connection_only_on_request(pair, tmp_path, closes_expir
         "ssl.ca.location": str(tmp_path / "ca.pem"),
         "ssl.certificate.location": str(own),
         "ssl.key.location": str(key),
-        "ssl.expired.connections.close.enable": str(closes_expired).lower(),
     }
     connections = CertificateFiles(broker_config(settings).tls).connections
     connections.called(ends, ann.pem)
 
     connections.review(int(ann.certificate.not_valid_after_utc.timestamp() * 1000) + after_ms)
 
-    assert is_closed(client) == (closes_expired and after_ms > 0)
+    assert is_closed(client) == (name == "ann" and after_ms > 0)
 
 
 def test_added_ca_closes_nothing_not_even_a_connection_without_a_call(pair):
     (client, ends), trusted = pair, {OLD.certificate}
-    connections = VouchedConnections(lambda: frozenset(trusted), closes_expired=False)
+    connections = VouchedConnections(lambda: frozenset(trusted))
     connections.expect_calls(ends.local_port)
     trusted.add(NEW.certificate)
 
@@ -224,7 +223,7 @@ def test_added_ca_closes_nothing_not_even_a_connection_without_a_call(pair):
 
 def test_first_call_between_a_reload_and_its_review_does_not_save_a_connection(pair):
     (client, ends), trusted = pair, {OLD.certificate, NEW.certificate}
-    connections = VouchedConnections(lambda: frozenset(trusted), closes_expired=False)
+    connections = VouchedConnections(lambda: frozenset(trusted))
     trusted.remove(OLD.certificate)
     connections.called(ends, issue("CN=ann", OLD).pem)
 
@@ -232,7 +231,7 @@ def test_first_call_between_a_reload_and_its_review_does_not_save_a_connection(p
 
 
 def test_closed_connections_are_forgotten(pair):
-    connections = VouchedConnections(lambda: frozenset({NEW.certificate}), closes_expired=False)
+    connections = VouchedConnections(lambda: frozenset({NEW.certificate}))
     for ends in (pair[1], *(Ends(0, "192.0.2.1", port) for port in range(FORGETTING_MIN))):
         connections.called(ends, NEW.pem)
 

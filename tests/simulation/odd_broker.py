@@ -89,11 +89,7 @@ USUAL = {
     "log.cleaner.min.compaction.lag.ms": str(7 * DAY_MS),
     "log.message.timestamp.type": "LogAppendTime",
 }
-NEED_CREDENTIALS = {
-    "authorizer.enable",
-    "grpc.authentication.required",
-    "inter.broker.authentication.required",
-}
+NEED_CREDENTIALS = {"authorizer.enable", "grpc.authentication.required"}
 """Simulated brokers have none, so a broker with one of these runs, but its peers are rejected."""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import ssl
 import subprocess
 import sys
 import time
@@ -145,8 +146,10 @@ class Run:
         self.site.work["quotas"] += 1
 
     async def _scrape(self) -> None:
-        async with httpx2.AsyncClient(trust_env=False, timeout=30) as client:
-            reply = await client.get(f"{self._cluster.brokers[0].http_url}/metrics")
+        files, tls = self.site.certificates, ssl.create_default_context(cafile=self.site.authority)
+        tls.load_cert_chain(files / "client.pem", files / "client-key.pem")
+        async with httpx2.AsyncClient(trust_env=False, timeout=30, verify=tls) as client:
+            reply = await client.get(f"https://127.0.0.1:{self.site.http_ports[0]}/metrics")
         totals = Counter()
         for family in text_string_to_metric_families(reply.raise_for_status().text):
             for sample in family.samples:

@@ -72,6 +72,9 @@ archive.location: {{ quote . }}
 {{- end }}
 {{- if .Values.access.enabled }}
 super.users: User:CN=client
+{{- if .Values.serviceMonitor.enabled }}
+authorizer.metrics.names.principals: User:CN=prometheus
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -40,3 +40,6 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if not (or .Values.tls.secretName .Values.allowPlaintext) }}
+{{- fail "without TLS, every pod that reaches a broker may read, write and delete; set tls.secretName, or allowPlaintext=true for a trial" }}
+{{- end }}

@@ -20,6 +20,9 @@ spec:
         serverName: {{ include "ottla.host" $ }}
         ca:
           secret: {name: {{ quote . }}, key: ca.pem}
+        cert:
+          secret: {name: {{ quote . }}, key: prometheus.pem}
+        keySecret: {name: {{ quote . }}, key: prometheus-key.pem}
       {{- end }}
       # The alerts and the dashboard expect one job per cluster, with a name that starts with "ottla".
       relabelings:

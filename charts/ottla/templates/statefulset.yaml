@@ -66,6 +66,9 @@ spec:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            {{- if .Values.allowPlaintext }}
+            - {name: OTTLA_ALLOW_OPEN_LISTENERS, value: "true"}
+            {{- end }}
             # These are for `kubectl exec POD -- ottla ...`.
             - {name: OTTLA_BOOTSTRAP, value: "$(POD_NAME).{{ include "ottla.domain" . }}:7092"}
             {{- if .Values.tls.secretName }}

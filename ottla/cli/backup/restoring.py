@@ -199,10 +199,7 @@ def _print_unexpiring(names: Sequence[str]) -> None:
 
 def _print_how_to_start(selection: Selection, layout: Layout, target: Target) -> None:
     if selection.had_access_control:
-        print(
-            "The source had users or rules. Only the brokers' own settings enforce them, so start "
-            "the brokers with the source's security settings, or anyone can read the records."
-        )
+        print("The source had access control, so start the brokers with its security settings.")
         if isinstance(selection, ArchiveSelection):
             print("Keep allow.everyone.if.no.acl.found off until you have added the rules again.")
     count = len(layout.brokers)

@@ -19,6 +19,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager
 from enum import Enum, auto
+from hashlib import sha256
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -389,8 +390,20 @@ class _Installer:
 
     async def _adapt_cluster(self, admin: Admin, *, is_joining: bool) -> bool:
         await agree_on_plan(admin, self._join, self._join.server_name, None)
-        await admin.set_password(ADMINISTRATOR, self._join.password)
+        await self._set_new_password(admin, is_joining=is_joining)
         return await converge(admin, self._join.cluster, is_joining=is_joining)
+
+    async def _set_new_password(self, admin: Admin, *, is_joining: bool) -> None:
+        """Apply the plan's password once, so that a later change or removal of it lasts."""
+        join, file = self._join, self._layout.applied_password
+        digest = sha256(f"{join.cluster.cluster_id} {join.password}".encode()).hexdigest().encode()
+        if file.exists():
+            is_new = file.read_bytes() != digest
+        else:
+            is_new = not (is_joining and await admin.list_users())
+        if is_new:
+            await admin.set_password(ADMINISTRATOR, join.password)
+        write_file(file, digest, PRIVATE)
 
     def _with_admin(self, call: Callable[[Admin], Awaitable[T]]) -> T:
         cluster, credential = self._join.cluster, self._layout.credential(INSTALLER)

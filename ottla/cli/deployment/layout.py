@@ -103,6 +103,8 @@ class Layout:
         self.data = root / "var/lib/ottla"
         self.joining = self.data / "joining"
         """Exists until the cluster has been adapted to this new server."""
+        self.applied_password = self.configuration / "password-digest"
+        """Identifies the plan's password that was applied last."""
 
     def credential(self, name: str) -> Path:
         """Return the file with a certificate and its key, which are thus replaced together."""
@@ -200,7 +202,6 @@ def _fixed_settings(
         "ssl.certificate.location": credential,
         "ssl.key.location": credential,
         "authorizer.enable": "true",
-        "inter.broker.authentication.required": "true",
     }
 
 

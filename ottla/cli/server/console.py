@@ -9,6 +9,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from ottla.config.addresses import Address
+from ottla.config.entrances import console_needs_login
 from ottla.http.asgi import PAGE_FAILED
 from ottla.model.extras import how_to_install
 from ottla.runtime.logging import emit
@@ -80,13 +81,12 @@ def console_at(config: BrokerConfig, ports: Callable[[], Ports | None]) -> Appli
             return Reach(str(advertised), _tls_options(config), registry, arguments)
         return Reach(str(_local(listen)), {}, registry)
 
-    is_exposed = config.tls.client_certificate_required or not config.listeners.http.is_loopback
     return console(
         reach,
         names=names_of(config),
         proxies=frozenset(name.lower() for name in config.listeners.console_hosts),
-        has_users=config.access.is_enforced,
-        needs_user=config.access.is_enforced and is_exposed,
+        has_users=_has_users(config),
+        needs_user=_has_users(config) and console_needs_login(config),
         closed=lambda transport: why_closed(config, **transport._asdict()),
         connect_worker=config.listeners.connect_worker,
         cluster_name=config.listeners.console_cluster_name,
@@ -173,9 +173,13 @@ def tls_arguments(config: BrokerConfig, advertised: Address) -> list[str]:
 
 
 def _needs_certificate(config: BrokerConfig) -> bool:
-    tls = config.tls
-    return tls.client_certificate_required and not (
-        tls.login_suffices and config.access.is_enforced
+    return config.tls.client_certificate_required and not config.tls.login_suffices
+
+
+def _has_users(config: BrokerConfig) -> bool:
+    """Whether people log in with passwords. Without rules, a required certificate is the login."""
+    return config.access.is_enforced or (
+        config.restricts_clients and not _needs_certificate(config)
     )
 
 
@@ -186,19 +190,23 @@ def why_closed(
     listeners = config.listeners
     if not listeners.console_enabled:
         return "The console is disabled (http.console.enable)."
-    if listeners.http.is_loopback:
-        return None
+    is_exposed = not listeners.http.is_loopback
     instead = "Or set http.listen to 127.0.0.1, and open the console there or through SSH."
-    if config.access.is_enforced and not is_encrypted:
+    if is_exposed and _has_users(config) and not is_encrypted:
         needs = "" if config.tls.enabled else ", for which the broker needs a certificate"
         return f"Passwords would be sent in plaintext. Use https{needs}. {instead}"
-    if _needs_certificate(config) and not has_certificate:
+    if (
+        _needs_certificate(config)
+        and not has_certificate
+        and (is_exposed or not _has_users(config))
+    ):
         return (
             "The broker's other ports need a client certificate, and so does the console. Use "
-            f"https with a certificate signed by ssl.ca.location. {instead}"
+            "https with a certificate signed by ssl.ca.location. Or enable logins by password "
+            "(authorizer.enable with ssl.client.auth=unless-login)."
         )
     is_local = all(one.listen.is_loopback for one in listeners.grpc_listeners)
-    if is_local and not (config.access.is_enforced or has_certificate):
+    if is_exposed and is_local and not (_has_users(config) or has_certificate):
         return (
             "The broker's other ports serve this machine only, and the console would bypass that. "
             f"Turn on authorizer.enable and use https. {instead}"

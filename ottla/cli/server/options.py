@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 import click
 
 from ottla.cli.failure import CommandError
+from ottla.config.access_settings import RESET_PROTECTION
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig
 from ottla.config.quantities import setting_text_of
 from ottla.config.sources import Found, load_broker_config
@@ -61,15 +63,26 @@ _SET = click.option(
     callback=_parse_settings,
     help="Broker setting, as listed by 'ottla settings --brokers'; can be repeated.",
 )
+_INSECURE = click.option(
+    "--insecure",
+    is_flag=True,
+    help="Remove the protection of secured data, as far as the other options do not repeat it.",
+)
 _JSON = click.option(
     "--json", "as_json", is_flag=True, help="When ready, print one line of JSON instead of text."
 )
 
 
 def source_options(function: Callable[..., R]) -> Callable[..., R]:
-    """Give a command ``--config``, ``--set`` and ``--json``."""
-    decorated: Any = function
-    for option in (_JSON, _SET, _CONFIG):
+    """Give a command ``--config``, ``--set``, ``--insecure`` and ``--json``."""
+
+    @functools.wraps(function)
+    def with_settings(*, settings: list[Found], insecure: bool, **keywords: object) -> R:
+        reset = [Found(RESET_PROTECTION, "true", "--insecure")] if insecure else []
+        return function(settings=settings + reset, **keywords)
+
+    decorated: Any = with_settings
+    for option in (_JSON, _INSECURE, _SET, _CONFIG):
         decorated = option(decorated)
     chosen: Callable[..., R] = decorated
     return chosen

@@ -15,6 +15,7 @@ import errno
 import os
 import signal
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TextIO, cast
 
@@ -32,14 +33,18 @@ from ottla.cli.server.console import http_lines
 from ottla.cli.server.console_process import isolated_console_of
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.cli.server.startup_log import StartupLog
+from ottla.config.access_settings import ALLOW_OPEN
 from ottla.config.addresses import Address
+from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig, TlsConfig
+from ottla.config.entrances import open_to_all
 from ottla.model.errors import DiskStalledError, OttlaError
 from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
 from ottla.runtime.logging import Event, Format, Severity, configure, emit
 from ottla.runtime.memory import keep_freed_memory, share_memory
-from ottla.runtime.posix import raise_open_files_limit
+from ottla.runtime.posix import close_to_others, raise_open_files_limit
 from ottla.runtime.scheduler import SWITCH_INTERVAL_S
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 
 if TYPE_CHECKING:
     from ottla.cli.server.secure import Administrator
@@ -65,7 +70,7 @@ def serve(
     """Run a broker until it is stopped; return the exit status.
 
     ``by_flags`` says whether the command takes ports as flags, for the advice about taken ones. An
-    ``administrator`` gets its password before the broker says that it is ready. A ``log`` replaces
+    ``administrator`` is set up before the broker says that it is ready. A ``log`` replaces
     standard error, and is released after the greeting.
 
     Raises :exc:`CommandError` if it cannot start, or failed.
@@ -87,8 +92,9 @@ def serve(
     check_port(Endpoint("HTTP", config.listeners.http, by_flags=by_flags))
     if config.registry.listen is not None and not config.registry.is_automatic:
         check_port(Endpoint("schema registry", config.registry.listen, by_flags=by_flags))
-    _warn_if_open(config)
+    _check_open_listeners(config)
     try:
+        _close_data_to_others(config)
         serving = _Serving(
             config, as_json=as_json, supervised=supervised, administrator=administrator, log=log
         )
@@ -134,14 +140,26 @@ def _as_whom(cause: BaseException | None) -> str:
     return f" (as user {os.geteuid()})" if isinstance(cause, PermissionError) else ""
 
 
-def _warn_if_open(config: BrokerConfig) -> None:
-    tls = config.tls
-    servers = [(one.listen, one.is_encrypted) for one in config.listeners.grpc_listeners]
-    servers += [(listener.listen, listener.is_encrypted) for listener in config.listeners.kafka]
-    for listen, is_encrypted in servers:
-        if listen.is_loopback or (is_encrypted and tls.client_certificate_required):
-            continue
-        emit(OPEN_TO_ALL, listen=listen, advice=_advice_on_open(tls, is_encrypted=is_encrypted))
+def _close_data_to_others(config: BrokerConfig) -> None:
+    """Earlier versions created directories that every account on the machine can read."""
+    if not (config.storage.log_dir / META_PROPERTIES_FILE).exists():
+        return
+    close_to_others(config.storage.log_dir)
+    archive = config.values.get(ARCHIVE_LOCATION)
+    if archive and config.values.get(ARCHIVE_EMBEDDED) == "true":
+        with suppress(FileNotFoundError):
+            close_to_others(Path(archive))
+
+
+def _check_open_listeners(config: BrokerConfig) -> None:
+    for each in open_to_all(config):
+        advice = _advice_on_open(config.tls, is_encrypted=each.is_encrypted)
+        if not config.access.allows_open_listeners:
+            raise CommandError(
+                f"cannot listen on {each.listen}: {advice}. For a trial on a private network, set "
+                f"{ALLOW_OPEN}=true (OTTLA_ALLOW_OPEN_LISTENERS=true)"
+            )
+        emit(OPEN_TO_ALL, listen=each.listen, advice=advice)
 
 
 def _advice_on_open(tls: TlsConfig, *, is_encrypted: bool) -> str:

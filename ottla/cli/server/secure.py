@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import secrets
 import socket
@@ -12,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.cli.failure import CommandError
+from ottla.cli.output import say
 from ottla.cli.server.local_cluster_plan import certificate_settings, chosen_address
 from ottla.cli.server.options import Sources, load
 from ottla.cli.tools.certs import DAYS_DEFAULT
@@ -21,6 +23,7 @@ from ottla.config.sources import ENVIRONMENT_PREFIX, Found, default_data_directo
 from ottla.runtime.process_clock import run_program
 from ottla.security.chains import hosts_in, missing_hosts
 from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 
 _FLAG: Final = "--secure"
 
@@ -73,9 +76,18 @@ def certificates(given: Path | None, sources: Sources, *, brokers: int, host: st
 
 @dataclass(frozen=True, slots=True)
 class Administrator:
-    """The cluster's first user, with a profile beside the certificates."""
+    """The cluster's first user, with a profile beside the certificates.
+
+    Only the first start creates it. Later, its password and its existence belong to the cluster.
+    """
 
     certificates: Path
+    is_cluster_new: bool
+
+    @classmethod
+    def of(cls, certificates: Path, log_dir: Path) -> Administrator:
+        """Return the administrator of a cluster that has not started yet."""
+        return cls(certificates, is_cluster_new=not (log_dir / META_PROPERTIES_FILE).exists())
 
     @property
     def profile(self) -> Path:
@@ -83,11 +95,46 @@ class Administrator:
         return self.certificates / f"{ADMINISTRATOR}.toml"
 
     def log_in(self, *, bootstrap: str, kafka_bootstrap: str) -> None:
-        """Give the administrator of a running cluster its password, and write its profile.
+        """Create the administrator of a running cluster if it is the first user; write its profile.
 
-        Waits for the cluster. Raises :exc:`CommandError` if it does not take the password.
+        Waits for the cluster. Raises :exc:`CommandError` if it does not respond.
         """
-        password = self._password()
+        password = self._stored_password()
+        if self.is_cluster_new or not (self.profile.exists() or self._has_users(bootstrap)):
+            password = password or secrets.token_urlsafe(24)
+            self._by_certificate(bootstrap, "user", "add", ADMINISTRATOR, password=password)
+            self._write_profile(bootstrap, kafka_bootstrap, password)
+            return
+        self._write_profile(bootstrap, kafka_bootstrap, password)
+        if not password:
+            return
+        if (done := _ottla("--profile", str(self.profile), "user", "list")).returncode:
+            say(
+                f"warning: the profile {self.profile} does not work ({done.stderr.strip()}); if "
+                f"the password of {ADMINISTRATOR} has changed, write the new one there. If that "
+                "user was removed, delete the profile's username and password, so that it logs in "
+                "with its certificate"
+            )
+
+    def _stored_password(self) -> str:
+        if not self.profile.exists():
+            return ""
+        return str(load_profile(str(self.profile), environment={}).values.get("password") or "")
+
+    def _has_users(self, bootstrap: str) -> bool:
+        return bool(json.loads(self._by_certificate(bootstrap, "user", "list", "--json")))
+
+    def _by_certificate(self, bootstrap: str, *command: str, password: str = "") -> str:
+        known = ("--bootstrap", bootstrap, "--certs", str(self.certificates))
+        done = _ottla(*command, *known, password=password)
+        if done.returncode != 0:
+            raise CommandError(f"cannot set up the administrator: {done.stderr.strip()}")
+        return done.stdout
+
+    def _write_profile(self, bootstrap: str, kafka_bootstrap: str, password: str) -> None:
+        login = (
+            f'username = "{ADMINISTRATOR}"\npassword = {json.dumps(password, ensure_ascii=False)}\n'
+        )
         self._write(
             f"# Made by 'ottla up {_FLAG}': export OTTLA_PROFILE={self.profile}\n"
             f'bootstrap_servers = "{bootstrap}"\n'
@@ -95,35 +142,8 @@ class Administrator:
             'ssl_ca_location = "ca.pem"\n'
             'ssl_certificate_location = "client.pem"\n'
             'ssl_key_location = "client-key.pem"\n'
-            f'username = "{ADMINISTRATOR}"\n'
-            f'password = "{password}"\n'
+            f"{login if password else ''}"
         )
-        known = ("--bootstrap", bootstrap, "--certs", str(self.certificates))
-        environment = {
-            name: value
-            for name, value in os.environ.items()
-            if not name.startswith(ENVIRONMENT_PREFIX)
-        }
-        try:
-            done = run_program(
-                [sys.executable, "-P", "-m", "ottla", "user", "add", ADMINISTRATOR, *known],
-                {**environment, "OTTLA_NEW_PASSWORD": password},
-                timeout_s=LOGIN_TIME_MAX_S,
-            )
-        except (OSError, subprocess.TimeoutExpired) as error:
-            raise CommandError(
-                f"cannot set the administrator's password: {error}; repeat this command"
-            ) from error
-        if done.returncode != 0:
-            raise CommandError(f"cannot set the administrator's password: {done.stderr.strip()}")
-
-    def _password(self) -> str:
-        """Return the password of an earlier start, so that copies of the profile stay good."""
-        if self.profile.exists():
-            found = load_profile(str(self.profile), environment={}).values.get("password")
-            if found:
-                return str(found)
-        return secrets.token_urlsafe(24)
 
     def _write(self, text: str) -> None:
         new = self.profile.with_name(f".{self.profile.name}.new")
@@ -132,3 +152,20 @@ class Administrator:
         with os.fdopen(descriptor, "w") as stream:
             stream.write(text)
         new.replace(self.profile)
+
+
+def _ottla(*arguments: str, password: str = "") -> subprocess.CompletedProcess[str]:
+    """Run a command without the user's connection settings; ``password`` is a user's new one."""
+    environment = {
+        name: value for name, value in os.environ.items() if not name.startswith(ENVIRONMENT_PREFIX)
+    }
+    try:
+        return run_program(
+            [sys.executable, "-P", "-m", "ottla", *arguments],
+            {**environment, "OTTLA_NEW_PASSWORD": password},
+            timeout_s=LOGIN_TIME_MAX_S,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise CommandError(
+            f"cannot set up the administrator: {error}; repeat this command"
+        ) from error

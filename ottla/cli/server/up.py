@@ -163,14 +163,12 @@ def up(
         brokers = brokers or _by_cores(sources)
         flags = [Found("log.ephemeral", "true", "--ephemeral")] if ephemeral else []
         defaults = UP_DEFAULTS
-        administrator = None
         if secure:
             from ottla.cli.server import secure as securing  # noqa: PLC0415 -- makes certificates
 
             certificates = securing.certificates(certificates, sources, brokers=brokers, host=host)
             flags += securing.SETTINGS
             defaults += securing.DEFAULTS
-            administrator = securing.Administrator(certificates.absolute())
         wanted = Wanted(
             count=brokers,
             is_count_specified=_is_specified("brokers"),
@@ -186,6 +184,9 @@ def up(
         )
         below = _configuration(wanted) if brokers == 1 else common_config(wanted)
         wanted = replace(wanted, defaults=defaults + archive_defaults(archive, below))
+        administrator = None
+        if secure and wanted.certificates is not None:
+            administrator = securing.Administrator.of(wanted.certificates, below.storage.log_dir)
         if brokers == 1:
             return _run_alone(_configuration(wanted), administrator, as_json=as_json)
         plan = plan_cluster(wanted)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from ottla.client.admin.doubt import Doubt
@@ -16,7 +17,7 @@ from ottla.model.acls import (
     Operation,
     ResourceType,
 )
-from ottla.model.errors import ResourceNotFoundError
+from ottla.model.errors import ClusterAuthorizationError, ResourceNotFoundError
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramMechanism
 from ottla.security.passwords import credential_for
@@ -47,11 +48,18 @@ class AccessAdmin(SessionOwner):
 
     async def delete_acls(self, which: AclFilter) -> list[Acl]:
         """Delete the ACL rules that match the filters, and return them."""
+        listed: list[Acl] = []
+        with suppress(ClusterAuthorizationError):
+            listed = await self.list_acls(which)
+        doubt = Doubt()
         answer = await self._usable().call_any(
             lambda connection: connection.access.DeleteAcls,
             access_pb2.DeleteAclsRequest(filters=[types_pb2.AclFilter(**which._asdict())]),
+            failed=doubt.failed,
         )
-        return [value_of(Acl, acl) for result in answer.results for acl in result.acls]
+        deleted = [value_of(Acl, acl) for result in answer.results for acl in result.acls]
+        # An attempt whose response was lost may have deleted the listed rules.
+        return sorted({*listed, *deleted}) if doubt.is_raised else deleted
 
     async def list_acls(self, which: AclFilter | None = None) -> list[Acl]:
         """Return the matching ACL rules, by default all, sorted."""

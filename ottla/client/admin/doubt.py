@@ -20,6 +20,11 @@ class Doubt:
     def __init__(self) -> None:
         self._is_raised = False
 
+    @property
+    def is_raised(self) -> bool:
+        """Whether an attempt has ended without a response."""
+        return self._is_raised
+
     def failed(self, error: OttlaError) -> None:
         """Note the error of an attempt."""
         self._is_raised |= isinstance(error, RequestTimedOutError | BrokerUnavailableError)

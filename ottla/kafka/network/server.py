@@ -35,6 +35,7 @@ from ottla.runtime.posix import open_files_limit
 from ottla.runtime.request_memory import UnsentResponses
 from ottla.runtime.scheduler import paced
 from ottla.security.certificate_files import CertificateFiles, Current
+from ottla.security.passwords import Credentials
 from ottla.security.session import Sasl, SaslSession
 
 if TYPE_CHECKING:
@@ -177,6 +178,11 @@ class KafkaServer:
         """Close connections whose timeouts have expired; ``elapsed_ms`` is since the last check."""
         async for connection in paced(list(self._connections.values())):
             connection.check_timeouts(elapsed_ms)
+
+    def end_revoked_logins(self, credentials: Credentials) -> None:
+        """Close the connections whose passwords are no longer among ``credentials``."""
+        for connection in list(self._connections.values()):
+            connection.close_if_revoked(credentials)
 
     def suspend(self) -> None:
         """Drop all connections, and new ones until :meth:`resume`; clients use other brokers."""

@@ -139,7 +139,8 @@ class SaslAuthenticateHandler:
             raise AuthenticationError("a connection cannot re-authenticate as a different user")
         session.principal = principal
         session.logged_in()
-        session.ends_s = None if session.exchange is None else session.exchange.ends_s
+        assert session.exchange is not None
+        session.ends_s, session.proof = session.exchange.ends_s, session.exchange.proof
         left_s = session_end_s(
             0,
             proof_ends_s=None if session.ends_s is None else session.ends_s - time.time(),

@@ -6,6 +6,8 @@ Tools that show a user's quotas also send these requests, and fail if they are n
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import CredentialChange
@@ -21,6 +23,7 @@ from ottla.model.errors import (
 )
 from ottla.model.users import ScramMechanism
 from ottla.security.passwords import credential_of_salted
+from ottla.security.session import SaslSession
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
@@ -71,7 +74,7 @@ class AlterUserScramCredentialsHandler:
         self._access = services.access
 
     async def __call__(
-        self, _context: RequestContext, request: AlterUserScramCredentialsRequest
+        self, context: RequestContext, request: AlterUserScramCredentialsRequest
     ) -> AlterUserScramCredentialsResponse:
         """Change all credentials of a user that the request names, or none of them."""
         errors: dict[str, OttlaError] = {}
@@ -88,7 +91,8 @@ class AlterUserScramCredentialsHandler:
                 errors[wanted.name] = rights_first(self._access, Operation.ALTER, error)
         possible = [change for change in changes if errors[change.user] is _DONE]
         try:
-            results = await self._access.alter_users(possible)
+            with _changing_passwords(context.connection.sasl):
+                results = await self._access.alter_users(possible)
         except OttlaError as error:
             errors.update((change.user, error) for change in possible)
         else:
@@ -109,6 +113,17 @@ class AlterUserScramCredentialsHandler:
 
 _DONE = OttlaError()
 """No error, where one is expected."""
+
+
+@contextmanager
+def _changing_passwords(session: SaslSession | None) -> Iterator[None]:
+    if session is not None:
+        session.changes_passwords = True
+    try:
+        yield
+    finally:
+        if session is not None:
+            session.changes_passwords = False
 
 
 def _described(

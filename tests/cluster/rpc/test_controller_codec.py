@@ -63,6 +63,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     Reassign,
     Reassignment,
+    RecordDataProtection,
     RecordDeletions,
     RecordServerPlan,
     RegisterBroker,
@@ -86,6 +87,7 @@ from ottla.controller.requests import (
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMove
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
+from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import (
     ERRORS_BY_CODE,
@@ -239,6 +241,15 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     BeginShutdown: life(BeginShutdown),
     AllocateProducerIds: life(AllocateProducerIds),
     UnregisterBroker: st.builds(UnregisterBroker, broker_id=INT32),
+    RecordDataProtection: st.builds(
+        RecordDataProtection,
+        protection=st.builds(
+            DataProtection,
+            restricts_clients=st.booleans(),
+            requires_logins=st.booleans(),
+            enforces_rules=st.booleans(),
+        ),
+    ),
     RecordServerPlan: st.builds(
         RecordServerPlan,
         plan=st.builds(
@@ -407,6 +418,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
         ProducerIdBlock, first=st.integers(0, 2**63 - 1), count=st.integers(0, 2**31 - 1)
     ),
     UnregisterBroker: st.none(),
+    RecordDataProtection: st.none(),
     RecordServerPlan: st.none(),
     SetDemotion: st.none(),
     SetDraining: st.none(),

@@ -60,6 +60,7 @@ from ottla.controller.requests import (
     ReadmitVoter,
     Reassign,
     Reassignment,
+    RecordDataProtection,
     RecordDeletions,
     RecordServerPlan,
     RegisterBroker,
@@ -81,6 +82,7 @@ from ottla.controller.requests import (
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.archive import Archive, ArchivedEpoch
+from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import (
@@ -244,6 +246,12 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
             plan=ServerPlan(revision=2, installed_on="a", removed_servers=(3,)), replaces_revision=1
         ),
         "0807a001028a060e0a0a080212016118012201031001",
+    ),
+    (
+        RecordDataProtection(
+            protection=DataProtection(restricts_clients=True, enforces_rules=True)
+        ),
+        "0807a001029202060a0408011801",
     ),
     (SetDraining(broker_id=BrokerId(1), draining=True), "08078a010408011001a00102"),
     (

@@ -52,6 +52,7 @@ from ottla.controller.requests import (
     FenceBroker,
     ListReportedLogs,
     ReadmitVoter,
+    RecordDataProtection,
     RecordDeletions,
     RecordServerPlan,
     RegisterBroker,
@@ -90,6 +91,7 @@ REPEATABLE: Final[frozenset[type]] = frozenset(
         BeginShutdown,
         AllocateProducerIds,  # a block whose answer was lost is never used
         ElectLeaders,
+        RecordDataProtection,
         RecordServerPlan,
         SetDemotion,
         SetDraining,

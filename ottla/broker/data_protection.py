@@ -1,0 +1,75 @@
+"""Keeps a broker from serving data with less protection than other brokers, or earlier starts.
+
+A broker compares its settings with the metadata once it has registered, when that is current, and
+before it serves any client. It then records what it provides, if that is more, or if an operator
+has asked for less.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from ottla.broker.joining import until_controlled
+from ottla.broker.wiring import BrokerParts
+from ottla.config.access_settings import RESET_PROTECTION
+from ottla.config.broker_config import BrokerConfig
+from ottla.config.entrances import is_closed
+from ottla.controller.requests import RecordDataProtection
+from ottla.model.data_protection import DataProtection
+from ottla.model.errors import InvalidConfigError, RequestTimedOutError
+from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
+from ottla.model.metadata_levels import DATA_PROTECTION
+from ottla.runtime.logging import Event, Severity, emit
+
+PROTECTION_REMOVED: Final = Event("access.protection_removed", Severity.WARNING)
+
+_LEVEL_WAIT_MS: Final = 3_600_000
+"""The wait is repeated, because an upgrade may stay unfinished for any time."""
+
+
+async def protect_data(config: BrokerConfig, parts: BrokerParts) -> None:
+    """Record the broker's protection; raises :exc:`InvalidConfigError` if it is too weak."""
+    image = parts.control.applied.image
+    if missing := " and ".join(_provided(config).lacks(image.required_protection)):
+        if not config.access.resets_protection:
+            raise InvalidConfigError(
+                f"this cluster's data is protected by {missing}, which the settings of this start "
+                "lack; repeat --secure, --certs or the earlier security settings. To remove that "
+                f"protection for everyone, start with --insecure ({RESET_PROTECTION}=true)"
+            )
+        emit(PROTECTION_REMOVED, removed=missing)
+    if image.metadata_level >= DATA_PROTECTION:
+        await _record(config, parts)
+
+
+async def record_after_upgrade(config: BrokerConfig, parts: BrokerParts) -> None:
+    """Record the broker's protection as soon as the metadata level allows that."""
+    applied = parts.control.applied
+    while applied.image.metadata_level < DATA_PROTECTION:
+        with suppress(RequestTimedOutError):
+            await applied.wait_for(
+                lambda image: image.metadata_level >= DATA_PROTECTION,
+                timeout_ms=_LEVEL_WAIT_MS,
+                what="the end of the upgrade",
+            )
+    await _record(config, parts)
+
+
+async def _record(config: BrokerConfig, parts: BrokerParts) -> None:
+    provided, required = _provided(config), parts.control.applied.image.required_protection
+    is_lower = bool(provided.lacks(required))
+    is_new = provided.restricts_clients and provided != parts.control.applied.image.data_protection
+    if config.access.resets_protection if is_lower else is_new:
+        request = RecordDataProtection(protection=provided)
+        serve = parts.control.controller.serve
+        await until_controlled(partial(serve, request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS), parts)
+
+
+def _provided(config: BrokerConfig) -> DataProtection:
+    return DataProtection(
+        restricts_clients=config.restricts_clients,
+        requires_logins=is_closed(config),
+        enforces_rules=config.access.is_enforced,
+    )
