@@ -12,7 +12,7 @@ from starlette.responses import Response
 from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import add_rule, check_permission, rule_problems
-from ottla.client.admin.users import plan_removal, remove_user, save_user
+from ottla.client.admin.users import plan_removal, protections_ended, remove_user, save_user
 from ottla.console.forms import Question
 from ottla.console.page import Page, sentence_of
 from ottla.model.acls import (
@@ -111,6 +111,10 @@ async def change_rule(page: Page) -> Response:
     form, admin = await page.form(), await page.admin()
     if form.get("remove"):
         rule = _stored_rule(form) if form.get("stored") else _new_rule(form)
+        if ended := await protections_ended(admin, [rule]):
+            says = [sentence_of(each) for each in ended]
+            question = Question("Remove the rule", says, [rule], back="/access", is_dangerous=True)
+            await page.confirm(question)
         if not await admin.delete_acls(AclFilter(*rule)):
             raise InvalidRequestError(f"this rule no longer exists: {rule}")
         return page.go_to("access", done=f"Removed: {rule}.")

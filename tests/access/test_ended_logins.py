@@ -1,11 +1,19 @@
 """Removing a user, or changing its password, ends what has logged in with the old password."""
 
 import asyncio
+from contextlib import AsyncExitStack
 
 import grpc
 import pytest
 
+from ottla.broker.metrics_login import AsCall
 from ottla.client import Admin, AuthenticationError, Consumer
+from ottla.cluster.api.gate import Gate
+from ottla.grpc_api.callers import Callers
+from ottla.grpc_api.calls import Calls
+from ottla.http.client import Client
+from ottla.metrics.instruments import Instruments
+from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationUnavailableError
 from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.security.passwords import Passwords, credential_for
@@ -16,6 +24,7 @@ from ottla.wire.messages.alter_user_scram_credentials import (
 )
 from ottla.wire.messages.api_versions import ApiVersionsRequest
 from tests.access.secured_broker import PASSWORD, SECRET, TOPIC, USER, SecuredBroker, exchange, rule
+from tests.console.browser import basic
 
 CHANGES = {
     "removed": lambda admin: admin.delete_user(USER),
@@ -128,6 +137,29 @@ async def test_user_who_removes_itself_by_kafka_gets_the_response_and_is_disconn
 
     assert [each.error_code for each in response.results] == [0]
     assert await is_closed(broker.kafka.reader)
+
+
+async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
+    of = UserMechanism(USER, ScramMechanism.SHA_256)
+    kept = {of: credential_for(PASSWORD, of.mechanism)}
+    calls = Calls(gate=Gate(), instruments=Instruments(BrokerMetrics(version="1", node_id=0)))
+    calls.callers = Callers(
+        Passwords(lambda: kept), None, checks_users=True, requires_user=True, session_max_ms=None
+    )
+    calls.gate.open()
+    client = Client(
+        local=("127.0.0.1", 1), remote=("127.0.0.1", 2), is_encrypted=False, certificate=None
+    )
+    context = AsCall(client, basic(USER, PASSWORD))
+    entering = asyncio.create_task(
+        AsyncExitStack().enter_async_context(calls.call("Fetch", context))
+    )
+    await asyncio.sleep(0)
+
+    entering.cancel()
+    await asyncio.wait([entering])
+
+    assert await calls.wait_idle(timeout_ms=1)
 
 
 async def test_login_is_repeated_if_the_password_changes_while_it_is_checked():

@@ -295,12 +295,15 @@ async def test_whole_large_record_is_not_formatted_on_the_event_loop(site):
     assert await longest_share_of_one_turn(site, f"/topics/{topic}/records/0/0", whole="1") < 2 / 3
 
 
-async def subjects_page_with(settings):
+async def subjects_page_with(settings, **connection):
+    async def console(scope, receive, send):
+        await console_of(config, broker)(scope | connection, receive, send)
+
     config = broker_config(SETTINGS | settings)
     broker = Broker(config, file_system=SlowDisk(seed=0))
     await broker.start()
     try:
-        return (await visit(console_of(config, broker), "GET", "/subjects")).text
+        return (await visit(console, "GET", "/subjects")).text
     finally:
         await broker.stop()
 
@@ -314,7 +317,8 @@ async def test_console_reaches_a_registry_that_requires_a_certificate(tmp_path):
         "ssl.client.auth": "required",
         "listeners": "SSL://127.0.0.1:0",
     }
-    assert "no schemas yet" in await subjects_page_with(settings)
+    tls = {"tls": {"client_cert_chain": [(tmp_path / "client.pem").read_text()]}}
+    assert "no schemas yet" in await subjects_page_with(settings, scheme="https", extensions=tls)
 
 
 async def test_console_does_not_depend_on_the_advertised_url():

@@ -51,6 +51,28 @@ def test_life_of_a_rule(shell: Shell) -> None:
     assert "no rule allows it" in said
 
 
+def test_deny_rule_is_removed_only_with_a_yes(shell: Shell) -> None:
+    shell.text("acl", "add", "intern", "read", "--topic", "salaries", "--deny")
+
+    status, said = shell.refusal("acl", "remove", "intern")
+
+    assert (status, "another rule may allow that" in said) == (1, True)
+    assert "salaries" in shell.text("acl", "remove", "intern", "--yes")
+
+
+def test_last_rule_that_closes_a_topic_is_removed_only_with_a_yes() -> None:
+    everyone = ("--set", "allow.everyone.if.no.acl.found=true")
+    with BrokerProcess(arguments=(*SETTINGS, *everyone)) as broker:
+        shell = Shell(broker)
+        for user in ("ann", "bob"):
+            shell.text("acl", "add", user, "read", "--topic", "orders")
+        shell.text("acl", "remove", "ann")
+
+        status, said = shell.refusal("acl", "remove", "bob")
+
+        assert (status, "topic orders would have no rule" in said) == (1, True)
+
+
 def test_life_of_a_user(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OTTLA_NEW_PASSWORD", "secret")
     shell.text("user", "add", "ann")

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from ottla.cli.connection import Connection, connection_options, has_terminal
-from ottla.cli.options import json_option
+from ottla.cli.options import json_option, yes_option
 from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
 from ottla.model.unmatchable import operation_problem, principal_named, question_problem
 
@@ -152,21 +152,26 @@ def list_(
 @click.argument("principal", metavar="USER")
 @click.argument("operation", type=_operation, metavar="[OPERATION]", required=False)
 @_resource_options
+@yes_option
 @connection_options
 def remove(
     principal: str,
     operation: str | None,
     *,
+    yes: bool,
     resource: tuple[ResourceType, str] | None,
     connection: Connection,
 ) -> None:
     """Delete rules for USER.
 
-    Without OPERATION and a resource, this deletes all rules for the user.
+    Without OPERATION and a resource, this deletes all rules for the user. It asks first if that
+    could let clients in, as removing a deny rule does.
     """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.remove(connection, principal, None if operation is None else _WORDS[operation], resource)
+    work.remove(
+        connection, principal, None if operation is None else _WORDS[operation], resource, yes=yes
+    )
 
 
 @acl.command

@@ -5,12 +5,19 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import checked_access
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.users import Removal, plan_removal, remove_user, save_user
+from ottla.client.admin.users import (
+    Removal,
+    plan_removal,
+    protections_ended,
+    remove_user,
+    save_user,
+)
 from ottla.model.acls import (
     Acl,
     AclFilter,
@@ -81,18 +88,30 @@ def list_(
 
 
 def remove(
-    connection: Connection, user: str, operation: Operation | None, resource: ResourceName | None
+    connection: Connection,
+    user: str,
+    operation: Operation | None,
+    resource: ResourceName | None,
+    *,
+    yes: bool,
 ) -> None:
-    """Delete rules."""
+    """Delete rules, after asking if that lets clients in."""
 
-    async def call(admin: Admin) -> list[Acl]:
+    async def plan(admin: Admin) -> tuple[list[Acl], list[str]]:
         filters = _selected(user, operation, resource, PatternType.ANY)
-        return [acl for which in filters for acl in await admin.delete_acls(which)]
+        found = [acl for which in filters for acl in await admin.list_acls(which)]
+        return found, await protections_ended(admin, found)
 
-    deleted = with_admin(connection, call)
-    if not deleted:
+    async def delete(admin: Admin) -> None:
+        for acl in selected:
+            await admin.delete_acls(AclFilter(*acl))
+
+    selected, stakes = with_admin(connection, plan)
+    if not selected:
         raise CommandError("no rule matches; 'ottla acl list' shows all rules")
-    for acl in deleted:
+    confirm_stakes(stakes, "Remove the rules?", yes=yes)
+    with_admin(connection, delete)
+    for acl in selected:
         print(f"removed: {acl}")
 
 

@@ -1,4 +1,4 @@
-"""Adds and removes users, for the commands and the console.
+"""Adds and removes users, and judges the removal of rules, for the commands and the console.
 
 A removed user's allow rules go with it, or the next user of that name would inherit them. Rules
 whose removal would allow more are kept: those that deny, and all where a resource without a rule is
@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
-from ottla.model.acls import EVERY, Acl, AclFilter, Permission
+from ottla.model.acl_set import AclSet
+from ottla.model.acls import EVERY, Acl, AclFilter, Permission, Resource, word
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
     ClusterAuthorizationError,
@@ -20,7 +21,7 @@ from ottla.model.errors import (
     ResourceNotFoundError,
     SecurityDisabledError,
 )
-from ottla.model.unmatchable import new_user_problem
+from ottla.model.unmatchable import new_user_problem, rule_problem
 from ottla.model.wording import counted
 
 _OPEN_BY_DEFAULT: Final = "allow.everyone.if.no.acl.found"
@@ -68,6 +69,24 @@ async def remove_user(admin: Admin, plan: Removal) -> None:
     for rule in plan.removed:
         await admin.delete_acls(AclFilter(*rule))
     await admin.delete_user(plan.user)
+
+
+async def protections_ended(admin: Admin, removed: Sequence[Acl]) -> list[str]:
+    """Return a sentence for each rule whose removal would let clients in."""
+    ended = [
+        f"without the rule that {rule}, another rule may allow that"
+        for rule in removed
+        if rule.permission is Permission.DENY and not rule_problem(rule, ())
+    ]
+    if removed and not await _is_closed_by_default(admin):
+        remaining = AclSet.of(set(await admin.list_acls()) - set(removed))
+        ended += [
+            f"{word(each.type)} {each.name} would have no rule; with {_OPEN_BY_DEFAULT}, everyone "
+            "may then use it"
+            for each in sorted({Resource(rule.resource_type, rule.name) for rule in removed})
+            if not remaining.covering(each)
+        ]
+    return ended
 
 
 async def _rules_of(admin: Admin, user: str) -> list[Acl]:

@@ -5,6 +5,7 @@ import pytest
 
 from ottla.client import Admin, NewTopic
 from ottla.grpc_common.errors import abort
+from ottla.model.acls import AclFilter
 from ottla.model.errors import (
     InvalidPartitionsError,
     NotControllerError,
@@ -13,6 +14,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
+from tests.access.secured_broker import rule
 from tests.grpc_api.running_broker import RunningBroker
 
 
@@ -54,7 +56,10 @@ async def admin(proxy):
     server = grpc.aio.server(handlers=[proxy])
     address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
     broker = await RunningBroker(
-        grpc__advertised=address, offsets__topic__num__partitions="1"
+        grpc__advertised=address,
+        authorizer__enable="true",
+        super__users="User:ANONYMOUS",
+        offsets__topic__num__partitions="1",
     ).start()
     await server.start()
     try:
@@ -100,6 +105,13 @@ async def test_deletion_of_a_user_succeeds(admin, proxy):
     await admin.delete_user("ann")
 
     assert not await admin.list_users()
+
+
+async def test_deletion_of_rules_returns_those_that_the_first_attempt_has_deleted(admin, proxy):
+    await admin.create_acls([rule("read topic")])
+    proxy.lose("DeleteAcls")
+
+    assert await admin.delete_acls(AclFilter()) == [rule("read topic")]
 
 
 async def test_unregistering_succeeds_if_the_broker_is_gone_at_the_retry(admin, proxy):
