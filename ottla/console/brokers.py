@@ -10,14 +10,11 @@ from typing import Final
 
 from starlette.responses import Response
 
-from ottla.client.admin import consequences
-from ottla.config.quantities import setting_text_of
 from ottla.console.cluster_view import brokers_of, by_server
-from ottla.console.page import Page, number_in, typed_by_user
+from ottla.console.page import Page, address, number_in
+from ottla.console.setting_changes import change_setting
 from ottla.model.administration import (
-    ConfigChange,
     ConfigEntry,
-    ConfigOperation,
     ConfigResource,
     ConfigSource,
     own_source,
@@ -108,25 +105,9 @@ async def broker_page(page: Page) -> Response:
 
 async def change_broker(page: Page) -> Response:
     """Change a setting, or reset it to its default."""
-    form, resource = await page.form(), _resource(page)
-    key = form.get("key", "")
-    operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
-    with typed_by_user():
-        value = "" if form.get("reset") else setting_text_of(key, form.get("value", ""))
-    change = ConfigChange(key, value, operation)
-    admin = await page.admin()
-    if key == consequences.DEFAULT_POLICY and not form.get("confirmed"):
-        await admin.alter_configs({resource: [change]}, validate_only=True)
-        if form.get("reset"):
-            warnings = await consequences.of_reverting_default_policy(admin, resource)
-        else:
-            warnings = await consequences.of_default_policy(admin, change.value)
-        if warnings:
-            return await page.warn(f"Change {key}", warnings, form, "brokers", page.path("broker"))
-    await admin.alter_configs({resource: [change]})
-    whose = "all brokers" if page.path("broker") == ALL else f"broker {resource.name}"
-    done = f"{key} of {whose} " + ("was reset." if form.get("reset") else f"is now {value}.")
-    return page.go_to("brokers", page.path("broker"), done=done)
+    name = page.path("broker")
+    done = await change_setting(page, _resource(page), back=address("brokers", name))
+    return page.go_to("brokers", name, done=done)
 
 
 async def _settings_by_broker(page: Page) -> dict[int, Sequence[ConfigEntry]]:

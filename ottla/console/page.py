@@ -163,48 +163,6 @@ class Page:
             **question.values,
         )
 
-    async def ask(
-        self,
-        title: str,
-        says: Sequence[str],
-        *,
-        action: str,
-        fields: Mapping[str, str],
-        back: str,
-        name: str = "",
-        leave: str = "Cancel",
-        is_dangerous: bool = False,
-        status: int = 200,
-    ) -> Response:
-        """Ask for confirmation of a change. With ``name``, the user must type that name."""
-        return await self.render(
-            "ask.html",
-            status=status,
-            title=title,
-            says=says,
-            action=action,
-            fields=fields,
-            back=back,
-            name=name,
-            leave=leave,
-            is_dangerous=is_dangerous or bool(name),
-            has_changed=False,
-        )
-
-    async def warn(
-        self, title: str, warnings: Sequence[str], form: Mapping[str, str], *parts: str
-    ) -> Response:
-        """Hold back a form that would lose records, until it is sent again with ``confirmed``."""
-        return await self.ask(
-            title,
-            [sentence_of(each) for each in warnings],
-            action=address(*parts),
-            fields={**form, "confirmed": "1"},
-            back=address(*parts),
-            is_dangerous=True,
-            status=409,
-        )
-
     @staticmethod
     def pages(
         parts: Sequence[str], asked: Mapping[str, str], *, skip: int, rows: int, count: int

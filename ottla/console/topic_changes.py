@@ -11,14 +11,15 @@ from typing import Final
 
 from starlette.responses import Response
 
-from ottla.client.admin.consequences import of_altering
 from ottla.client.admin.emptying import delete_previewed, empty_previewed, plan_emptying
 from ottla.client.admin.logs import records_of_topics
 from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_state import scheduled_count
 from ottla.client.admin.session import session_of
 from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.stakes.partitions import of_more_partitions
 from ottla.client.admin.values import NewTopic
+from ottla.config.quantities import setting_text_of
 from ottla.console.cluster_view import topic_row
 from ottla.console.forms import Question
 from ottla.console.page import (
@@ -29,6 +30,7 @@ from ottla.console.page import (
     places_text,
     sentence_of,
     time_in,
+    typed_by_user,
 )
 from ottla.console.text import number
 from ottla.model.errors import InvalidRequestError
@@ -68,13 +70,12 @@ async def enlarge_topic(page: Page) -> Response:
     name, admin = page.path("topic"), await page.admin()
     total = number_in("partitions", (await page.form()).get("partitions", "").strip())
     (topic,) = await admin.describe_topics([name])
-    await admin.create_partitions({name: total}, validate_only=True)
-    warnings = await of_altering(admin, name, partitions=total, configs={}, deleted_configs=())
+    stakes = await of_more_partitions(admin, name, total)
     says = [
         f"{name} will have {number(total)} partitions instead of {number(len(topic.partitions))}.",
         "Partitions cannot be removed later.",
         "Existing records stay where they are, so a key may map to another partition afterwards.",
-        *map(sentence_of, warnings),
+        *map(sentence_of, stakes),
     ]
     facts = [topic.topic_id, len(topic.partitions), total]
     await page.confirm(
@@ -142,7 +143,8 @@ async def delete_topic(page: Page) -> Response:
 def _new_topic(fields: Mapping[str, str]) -> NewTopic:
     configs = {}
     if retention := fields.get("retention", "").strip():
-        configs["retention.ms"] = retention
+        with typed_by_user():
+            configs["retention.ms"] = setting_text_of("retention.ms", retention)
     if fields.get("compact"):
         configs["cleanup.policy"] = "compact"
     return NewTopic(

@@ -8,9 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from starlette.responses import Response
 
-from ottla.client.admin import consequences
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.consequences import POLICY
 from ottla.client.admin.copies import MirrorState, copy_health
 from ottla.client.admin.emptying import allows_emptying
 from ottla.client.admin.listed_configs import configs_of_existing
@@ -21,10 +19,9 @@ from ottla.config.protection import is_protected
 from ottla.console.cluster_view import NO_CONTROLLER, TopicRow, has_controller, topic_row
 from ottla.console.page import Page, address
 from ottla.console.rates import Amount
+from ottla.console.setting_changes import change_setting
 from ottla.model.administration import (
-    ConfigChange,
     ConfigEntry,
-    ConfigOperation,
     ConfigResource,
     ConfigSource,
 )
@@ -180,7 +177,9 @@ async def topic_page(page: Page) -> Response:
         topic_id=topic.topic_id.hex,
         partitions=len(topic.partitions),
         is_protected=is_protected({each.key: each.value for each in entries}),
-        can_empty=allows_emptying(next((e.value for e in entries if e.key == POLICY), "")),
+        can_empty=allows_emptying(
+            next((e.value for e in entries if e.key == "cleanup.policy"), "")
+        ),
         entries=[each for each in entries if _is_common(each)],
         more_entries=[each for each in entries if not _is_common(each)],
         meaning=_meaning,
@@ -259,19 +258,7 @@ def _background_status(partition: PartitionDescription) -> tuple[str, str, str]:
 
 async def change_topic(page: Page) -> Response:
     """Change a setting, or reset it to its default."""
-    form, name, admin = await page.form(), page.path("topic"), await page.admin()
-    await page.shown_topic()
-    key = form.get("key", "")
-    operation = ConfigOperation.DELETE if form.get("reset") else ConfigOperation.SET
-    change = ConfigChange(key, form.get("value", ""), operation)
-    changes = {ConfigResource.topic(name): [change]}
-    if key == POLICY and not form.get("confirmed"):
-        await admin.alter_configs(changes, validate_only=True)
-        configs, deleted = ({}, [key]) if form.get("reset") else ({key: change.value}, [])
-        if warnings := await consequences.of_altering(
-            admin, name, partitions=None, configs=configs, deleted_configs=deleted
-        ):
-            return await page.warn(f"Change {key} of {name}", warnings, form, "topics", name)
-    await admin.alter_configs(changes)
-    outcome = "was reset" if form.get("reset") else f"is now {change.value}"
-    return page.go_to("topics", name, done=f"{key} of {name} {outcome}.")
+    topic = await page.shown_topic()
+    resource, back = ConfigResource.topic(topic.name), address("topics", topic.name)
+    done = await change_setting(page, resource, back=back, facts=[topic.topic_id])
+    return page.go_to("topics", topic.name, done=done)

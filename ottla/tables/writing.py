@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-import warnings
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import nullcontext, suppress
 from functools import partial
@@ -14,7 +12,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ottla.client import blocking
-from ottla.client.admin.emptying import RETENTION_SETTINGS, retention_limit
 from ottla.client.errors import RecordsFailedError
 from ottla.client.loop_thread import LoopThread
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
@@ -24,17 +21,17 @@ from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,
     ProducerSettings,
-    connection_options,
     read_settings,
 )
-from ottla.model.administration import ConfigResource
+from ottla.config.topic_setting import INT64_MAX
 from ottla.model.errors import InvalidConfigError, OttlaError, TransactionAbortableError
 from ottla.model.limits import MIB
-from ottla.model.wording import counted, duration
+from ottla.model.wording import counted
 from ottla.record import tabular
 from ottla.schemas.model import SchemaType
 from ottla.tables.json_rows import UnwritableValueError
 from ottla.tables.json_schemas import DescribedJson
+from ottla.tables.retention import open_topic
 from ottla.tables.row_records import Rows, headers_of, rows_in
 
 SPOOLED_BYTES_MAX: Final = 64 * MIB
@@ -98,6 +95,7 @@ def write(
 
     Raises:
         UnwritableValueError: a row cannot be encoded; nothing was written.
+        InvalidConfigError: the topic's retention would delete rows at once; nothing was written.
         IncompleteWriteError: sending has failed.
     """
     if own := [name for name in _OWN_ENCODING if options.get(name) is not None]:
@@ -116,7 +114,7 @@ def write(
         nan_as_null=nan_as_null,
         integers=integers,
     )
-    count, oldest_ms = 0, time.time_ns() // 1_000_000
+    count, size_bytes, oldest_ms = 0, 0, INT64_MAX
     with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
         with pa.ipc.new_stream(spool, _RECORDS) as writer:
             for some in rows:
@@ -125,13 +123,12 @@ def write(
                     _check_milliseconds(some.times, timestamp)
                 writer.write_batch(records)
                 count += records.num_rows
+                size_bytes += records["key"].nbytes + records["value"].nbytes
                 if (first_ms := pc.min(records["timestamp_ms"]).as_py()) is not None:
                     oldest_ms = min(oldest_ms, first_ms)
         spool.seek(0)
         with blocking.Producer(settings.bootstrap_servers, **options) as producer:
-            producer.partitions_for(topic)
-            if timestamp is not None:
-                _warn_of_age(settings, topic, oldest_ms)
+            open_topic(settings, topic, producer.partitions_for, oldest_ms, size_bytes)
             is_atomic = settings.transactional_id is not None
             _send(producer, topic, pa.ipc.open_stream(spool), count, is_atomic=is_atomic)
     return count
@@ -220,24 +217,6 @@ def _encoded(texts: Any, encoder: JsonEncoder | None, first_row: int) -> Any:
             f"row {first_row + len(encoded):,} (counted from 0) {error}; nothing was written"
         ) from None
     return pa.array(encoded, pa.large_binary())
-
-
-def _warn_of_age(settings: ProducerSettings, topic: str, oldest_ms: int) -> None:
-    found, resource = {}, ConfigResource.topic(topic)
-    with (
-        suppress(OttlaError),  # A writer may lack the right; then the defaults are assumed.
-        blocking.Admin(settings.bootstrap_servers, **connection_options(settings)) as admin,
-    ):
-        entries = admin.describe_configs([resource], keys=RETENTION_SETTINGS)[resource]
-        found = {each.key: each.value for each in entries}
-    age_ms = time.time_ns() // 1_000_000 - oldest_ms
-    if 0 <= (retention_ms := retention_limit(found, "retention.ms")) < age_ms:
-        warnings.warn(
-            f"the oldest row is {duration(age_ms)} old, but topic {topic} keeps records for "
-            f"{duration(retention_ms)}, so the brokers may delete such records within minutes; "
-            "raise its retention.ms",
-            stacklevel=3,
-        )
 
 
 def _send(

@@ -10,7 +10,6 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.client.admin.emptying import cleanup_policy
 from ottla.client.partitioners import crc32_partitioner, partition_for_key
 from ottla.model.ids import TopicPartition
 from tests.access.secured_broker import CONNECTOR
@@ -90,29 +89,6 @@ async def test_compacted_topic_is_not_offered_for_emptying(site):
 
     assert "Empty…" not in await site.text(f"/topics/{topic}")
     assert (await site.get(f"/topics/{topic}/empty")).status == 400
-
-
-async def test_topic_with_records_is_compacted_only_after_confirmation(site):
-    topic, change = await site.topic(), {"key": "cleanup.policy", "value": "compact"}
-    await produce(site, topic, {})
-
-    question = await site.post(f"/topics/{topic}", **change)
-    assert (question.status, await cleanup_policy(site.admin, topic)) == (409, "delete")
-
-    fields = re.findall(r'type="hidden" name="(.*?)" value="(.*?)"', question.text)
-    await site.post(f"/topics/{topic}", **dict(fields))
-    assert await cleanup_policy(site.admin, topic) == "compact"
-
-
-async def test_reset_of_the_default_policy_needs_confirmation(site):
-    setting = {"key": "log.cleanup.policy", "value": "delete"}
-    await produce(site, await site.topic(), {})
-    await site.post("/brokers/all", **setting, confirmed="1")
-
-    question = await site.post("/brokers/all", **setting, reset="1")
-
-    await site.post("/brokers/all", **setting, reset="1", confirmed="1")
-    assert (question.status, "reverts to compact" in question.text) == (409, True)
 
 
 async def test_search_ignores_case_unless_told_otherwise(site):

@@ -140,7 +140,7 @@ def test_connector_is_paused_and_resumed(browser: Browser) -> None:
 
 
 def test_setting_of_all_brokers_is_changed_and_taken_back(browser: Browser) -> None:
-    setting = {"key": "log.retention.ms", "value": "5000"}
+    setting = {"key": "log.retention.ms", "value": "7d"}
 
     assert "log.retention.ms set for all brokers" in browser.post("/brokers/all", **setting).text
     back = browser.post("/brokers/all", **setting, reset="1")

@@ -22,6 +22,8 @@ from ottla.cli.records.produce import produce
 from ottla.client import NewTopic, blocking
 from ottla.client.schemas.errors import SchemaNotFoundError
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.model.administration import ConfigResource
+from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import TopicPartition
 from ottla.schemas.model import Schema, SchemaType
 from ottla.tables.row_records import ROWS_AT_ONCE
@@ -199,9 +201,22 @@ def test_unsuitable_column_is_rejected(topic, options, problem):
 
 
 @pytest.mark.parametrize("at", [ORDERS["at"], pa.array([0], pa.timestamp("ms", "UTC"))])
-def test_rows_older_than_the_retention_get_a_warning(servers, at):
-    with pytest.warns(UserWarning, match="raise its retention.ms"):
-        Topic(servers, **{"retention.ms": "60000"}).write(pa.table({"at": at}), timestamp="at")
+def test_rows_that_an_existing_topic_would_delete_are_not_written(servers, at):
+    topic = Topic(servers, **{"retention.ms": "60000"})
+
+    with pytest.raises(InvalidConfigError, match="keeps records for 1 min"):
+        topic.write(pa.table({"at": at}), timestamp="at")
+
+    with blocking.Admin(servers) as admin:
+        assert admin.describe_topics([topic.name])[0].partitions[0].high_watermark == 0
+
+
+def test_topic_that_a_write_creates_keeps_old_rows(servers):
+    tables.write("history", ORDERS.select(["at"]), timestamp="at", bootstrap_servers=servers)
+
+    resource = ConfigResource.topic("history")
+    with blocking.Admin(servers) as admin:
+        assert admin.describe_configs([resource], keys=["retention.ms"])[resource][0].value == "-1"
 
 
 @pytest.mark.parametrize(("options", "written"), [({}, 2), ({"transactional_id": "all"}, 0)])

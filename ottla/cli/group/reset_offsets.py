@@ -74,8 +74,8 @@ def reset(
     if dry_run:
         return
     what = "this offset" if len(changes) == 1 else f"these {len(changes)} offsets"
-    confirm(f"Commit {what} for group {name}?", yes=yes)
-    if not yes:
+    if not yes and any(each.new != each.committed for each in changes):
+        confirm(f"Commit {what} for group {name}?", yes=yes)
         check_current(planned, with_admin(connection, lambda to: plan(to, name, topics, goal)))
     offsets = {TopicPartition(each.topic, each.partition): each.new for each in changes}
     with_admin(connection, lambda admin: admin.alter_group_offsets(name, offsets))

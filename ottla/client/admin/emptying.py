@@ -6,7 +6,7 @@ Each change names the id of the previewed topic, so it never affects a new topic
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from ottla.client.admin.admin import Admin
@@ -19,8 +19,6 @@ from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import replaced_topic_error
-
-RETENTION_SETTINGS: Final = ("cleanup.policy", "retention.ms", "retention.bytes")
 
 
 class Emptying(NamedTuple):

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import configs_or_errors
+from ottla.client.admin.logs import RESPONSE_TIMEOUT_MS
 from ottla.client.admin.stakes import group_settings
 from ottla.client.admin.stakes.topic_records import stakes_of
 from ottla.client.admin.stakes.topic_risks import KEYS, MIN_INSYNC, Risk, Settings, risks_of
@@ -24,7 +26,13 @@ from ottla.model.administration import (
     ConfigSource,
     own_source,
 )
-from ottla.model.errors import InvalidConfigError, OttlaError, UnsupportedVersionError
+from ottla.model.errors import (
+    InvalidConfigError,
+    OttlaError,
+    RequestTimedOutError,
+    Result,
+    UnsupportedVersionError,
+)
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import counted, named
 from ottla.runtime.bounded_map import for_each
@@ -132,21 +140,39 @@ async def _of_brokers(admin: Admin, resource: ConfigResource, values: Values) ->
         return []
     brokers = (await admin.describe_cluster()).brokers
     check_min_insync(values, len(brokers), "the cluster", "broker")
-    serving = [ConfigResource.broker(each.broker_id) for each in brokers if not each.is_fenced]
-    found = await admin.describe_configs(
-        [resource] if resource.name else serving, keys=_BROKER_KEYS
-    )
+    ids = [int(resource.name)] if resource.name else [each.broker_id for each in brokers]
+    found = await _settings_of(admin, ids)
+    # A broker that is down is taken to be like another one. Its topics may have no other replica.
     defaults = {
-        int(broker.name): (
+        broker_id: (
             {each.key: each.value for each in entries},
             {each.key: _new_default(each, resource, values) for each in entries},
         )
-        for broker, entries in found.items()
+        for broker_id, entries in (dict.fromkeys(ids, found[min(found)]) | found).items()
     }
-    stakes = await _of_defaults(admin, defaults)
+    stakes = await _of_defaults(admin, defaults, responding=found)
     if ("true", "false") in {(a[RESUME_ROW.key], b[RESUME_ROW.key]) for a, b in defaults.values()}:
         stakes += await group_settings.of_not_resuming(admin)
     return stakes
+
+
+async def _settings_of(admin: Admin, brokers: Sequence[int]) -> dict[int, list[ConfigEntry]]:
+    """Return the settings of the brokers that respond; raises if none does."""
+
+    async def ask(broker_id: int) -> Result[list[ConfigEntry]]:
+        resource = ConfigResource.broker(broker_id)
+        try:
+            async with asyncio.timeout(RESPONSE_TIMEOUT_MS / 1000):
+                return (await admin.describe_configs([resource], keys=_BROKER_KEYS))[resource]
+        except TimeoutError:
+            return RequestTimedOutError(f"broker {broker_id} does not respond")
+        except OttlaError as error:
+            return error
+
+    results = dict(zip(brokers, await for_each(brokers, ask, at_once=BROKERS_AT_ONCE), strict=True))
+    if found := {at: each for at, each in results.items() if not isinstance(each, OttlaError)}:
+        return found
+    raise next(each for each in results.values() if isinstance(each, OttlaError))
 
 
 def _new_default(entry: ConfigEntry, changed: ConfigResource, values: Values) -> str:
@@ -172,7 +198,7 @@ async def _hidden_topics(admin: Admin, brokers: Iterable[int], visible: set[str]
 
 
 async def _of_defaults(
-    admin: Admin, defaults: Mapping[int, Sequence[Mapping[str, str]]]
+    admin: Admin, defaults: Mapping[int, Sequence[Mapping[str, str]]], *, responding: Iterable[int]
 ) -> list[str]:
     """``defaults`` has each broker's values before and after."""
     if not any(
@@ -183,7 +209,7 @@ async def _of_defaults(
         return []
     topics = {ConfigResource.topic(each.name): each for each in await admin.describe_topics()}
     risks: dict[Risk, list[TopicDescription]] = defaultdict(list)
-    unchecked = await _hidden_topics(admin, defaults, {each.name for each in topics})
+    unchecked = await _hidden_topics(admin, responding, {each.name for each in topics})
     for resource, entries in (await configs_or_errors(admin, list(topics), keys=KEYS)).items():
         if isinstance(entries, OttlaError):
             unchecked.append(resource.name)
