@@ -9,6 +9,6 @@ Read in this order:
   user.
 * ``page.py``: what each handler gets. ``transactions.py`` is a short example of one.
 * ``forms.py``: how a form does what its page showed, once.
-* ``records.py``, ``selection.py`` and ``browsing.py``: the search for records, which is the hardest
-  page.
+* ``records.py``, ``selection.py``, ``search.py`` and ``browsing.py``: the search for records, which
+  is the hardest page.
 """

@@ -1,15 +1,23 @@
 """Searches in a browser are exact among untidy records, and following marks its gaps."""
 
+import asyncio
 import csv
+import json
 import re
+import shlex
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
 from ottla.client.blocking import Admin, Producer
+from ottla.client.schemas.registry import SchemaRegistry
 from ottla.console.records import RECORDS_FOLLOWED
 from ottla.model.image import QuotaEntity
+from ottla.schemas.codec.framing import prefix_of
+from tests.commands import run_ottla
 from tests.console.untidy_topics import UntidyTopic
+from tests.schemas.examples import record
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
 
@@ -136,3 +144,33 @@ def test_next_on_the_last_record_says_that_it_is_the_last(page, cluster):
     page.get_by_role("link", name="Next").click()
 
     page.get_by_text("This is the last record of partition 0.").wait_for()
+
+
+@pytest.mark.parametrize("fields", [{"JSON field": "items.sku=a-1"}, {"Text": "sku"}], ids=str)
+def test_export_command_writes_the_records_of_the_page(page, cluster, tmp_path, fields):
+    topic = cluster.topic()
+    send(cluster, topic, [{"id": 0}, {"id": 1, "items": [{"sku": "b"}, {"sku": "a-1"}]}, "a line"])
+    search(page, topic, **fields)
+    command = page.locator(".command", has_text="Export").locator("code").inner_text()
+
+    run_ottla(*shlex.split(command)[1:], cwd=tmp_path)
+
+    with (tmp_path / f"{topic}.csv").open(encoding="utf-8-sig", newline="") as file:
+        exported = [row["_offset"] for row in csv.DictReader(file)]
+    assert exported == page.locator("[data-open]").all_inner_texts() == ["1"]
+
+
+def test_key_is_downloaded_although_another_key_cannot_be_decoded(page, cluster):
+    topic, registry = cluster.topic(), SchemaRegistry(cluster.schema_registry_url)
+    registering = registry.register(f"{topic}-value", record(name="string"))
+    with ThreadPoolExecutor(1) as thread:  # Playwright occupies this thread's event loop
+        frame = prefix_of(thread.submit(asyncio.run, registering).result())
+    with Producer(cluster.grpc) as producer:
+        producer.send(topic, frame + b"\6an", key="other")
+        producer.send(topic, frame + b"\6ann", key="mine")
+    search(page, topic, Key="mine")
+
+    with page.expect_download() as download:
+        page.get_by_role("link", name="JSON lines").click()
+
+    assert json.loads(download.value.path().read_text())["name"] == "ann"
