@@ -36,6 +36,7 @@ from ottla.model.errors import OttlaError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.replacing import replace
 from ottla.runtime.open_files import OpenFiles
+from ottla.security.passwords import Credentials
 from ottla.security.session import Sasl
 from ottla.simulation.faults.wrong_journal import check_loss_is_reported
 from ottla.simulation.machines.compactions import SimulatedCompactions
@@ -313,6 +314,9 @@ class _NoKafka:
         self, apis: Sequence[ServedApi], quotas: QuotasService, *, sasl: Sasl | None = None
     ) -> None:
         """Serve no client."""
+
+    def end_revoked_logins(self, credentials: Credentials) -> None:
+        """Have no connections to close."""
 
     def suspend(self) -> None:
         """Have no connections to drop."""
