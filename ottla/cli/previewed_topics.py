@@ -11,7 +11,11 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import check_same_topic
-from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
+from ottla.model.errors import (
+    InvalidTopicError,
+    TopicAuthorizationError,
+    UnknownTopicOrPartitionError,
+)
 
 T = TypeVar("T")
 
@@ -26,7 +30,9 @@ class PreviewedTopics:
 
         async def look_up(admin: Admin) -> None:
             for name in set(names):
-                with suppress(UnknownTopicOrPartitionError, TopicAuthorizationError):
+                with suppress(
+                    UnknownTopicOrPartitionError, TopicAuthorizationError, InvalidTopicError
+                ):
                     self.ids[name] = (await admin.describe_topics([name]))[0].topic_id
 
         with_admin(connection, look_up)

@@ -33,16 +33,15 @@ def test_record_that_stopped_a_group_is_found_and_skipped_alone(page, cluster):
     topic = cluster.topic(partitions=2)
     with Producer(cluster.grpc) as producer:
         sent = producer.send_and_wait(topic, b"{}", partition=0)
-        producer.send(topic, b"not JSON", partition=1, timestamp_ms=sent.timestamp_ms - 600_000)
+        producer.send(topic, b"not JSON", partition=1, timestamp_ms=sent.timestamp_ms + 1)
     with Admin(cluster.grpc) as admin:
         admin.alter_group_offsets("stopped", {(topic, 0): 0, (topic, 1): 0})
         page.goto("/groups/stopped")
-        page.get_by_role("link", name="the oldest unread record").click()
+        page.get_by_role("row").filter(has_text="not JSON").get_by_text("Skip").click()
+        page.get_by_role("heading", name="Skip this record").wait_for()
         page.get_by_role("cell", name="not JSON").wait_for()
-        page.go_back()
-        page.get_by_role("link", name="Skip it").click()
-        page.get_by_role("button", name="Reset offsets").click()
-        page.get_by_text("The offsets were reset.").wait_for()
+        page.get_by_role("button", name="Skip this record").click()
+        page.get_by_text(f"skipped the record at offset 0 of {topic}-1").wait_for()
 
         committed = admin.group_offsets("stopped")
     assert [committed[topic, partition].offset for partition in (0, 1)] == [0, 1]

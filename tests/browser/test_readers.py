@@ -7,6 +7,7 @@ from contextlib import contextmanager
 import confluent_kafka
 import pytest
 
+from ottla.client.admin.transactions import LONG_OPEN_MS
 from ottla.client.blocking import Admin, Consumer, Producer, Worker
 from tests.browser.test_layout import TOO_WIDE
 from tests.polling import wait_until
@@ -46,7 +47,9 @@ def read_one_and_exit(cluster, topic, *, commit=(), protocol="classic"):
 
 @contextmanager
 def open_transaction(cluster, topic):
-    with Producer(cluster.grpc, transactional_id=f"till-{topic}") as producer:
+    with Producer(
+        cluster.grpc, transactional_id=f"till-{topic}", transaction_timeout_ms=600_000
+    ) as producer:
         producer.begin_transaction()
         producer.send_and_wait(topic, b"undecided", timestamp_ms=1)
         yield producer
@@ -123,6 +126,20 @@ def test_group_links_to_the_transaction_that_it_waits_for(page, cluster, admin):
         page.get_by_role("row", name=f"till-{topic} Ongoing").wait_for()
 
 
+def test_transaction_that_blocks_a_group_for_long_is_a_warning(page, cluster, admin):
+    topic = cluster.topic()
+    admin.alter_group_offsets(topic, {(topic, 0): 0})
+    with open_transaction(cluster, topic):
+        page.goto(f"/transactions?find={topic}")
+        page.get_by_role("cell", name="blocking").wait_for(timeout=2 * LONG_OPEN_MS)
+
+        page.goto("/")
+        finding = page.get_by_role("listitem").filter(has_text=f"Group {topic} waits for it")
+        finding.get_by_role("link", name="Open transaction").click()
+
+        page.get_by_role("row", name=f"till-{topic} blocking").wait_for()
+
+
 def test_purge_names_the_blocked_jobs_and_their_transaction(page, cluster):
     queue = cluster.queue()
     with open_transaction(cluster, queue.name):
@@ -165,6 +182,22 @@ def test_two_dead_letters_are_resent_at_the_same_moment(page, cluster):
 
     for number, tab in enumerate(tabs):
         tab.get_by_text(f"Resent 1 dead letter of queue {queue.name} ({number}).").wait_for()
+
+
+def test_run_now_runs_the_job_under_the_pointer_and_names_it(page, cluster, admin):
+    name = cluster.queue().name
+    with Producer(cluster.grpc) as producer:
+        for delay, schedule_id in enumerate(("first", "second", "third"), 3600):
+            producer.send(name, b"x", delay=delay, schedule_id=schedule_id)
+    page.goto(f"/jobs?queue={name}&state=scheduled")
+    page.get_by_role("button", name="Run now").nth(1).hover()
+    admin.cancel_jobs(name, ["scheduled:first"])
+    page.get_by_text("Updates are paused").wait_for()
+
+    page.mouse.down()
+    page.mouse.up()
+
+    page.get_by_text(f"Ended the wait of job scheduled:second of queue {name}.").wait_for()
 
 
 def test_search_text_survives_refreshes_and_finds_longer_ids(page, cluster):

@@ -115,7 +115,7 @@ def test_open_transaction_is_aborted(browser: Browser, broker: BrokerProcess) ->
     assert "till <1> Ongoing" in shown.text
     assert "till &lt;1&gt;" in shown.raw
 
-    aborted = browser.post("/transactions", id="till <1>")
+    aborted = browser.confirm("/transactions", shown)
     assert "The transaction of till <1> was aborted." in aborted.text
     assert "No transaction is open." in aborted.text
     with pytest.raises(ProducerFencedError):

@@ -316,7 +316,7 @@ def run_now(name: str, ids: Sequence[str], *, as_json: bool, connection: Connect
     """
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.change(connection, name, ids, cancels=False, as_json=as_json)
+    work.run_now(connection, name, ids, as_json=as_json)
 
 
 @queue.command

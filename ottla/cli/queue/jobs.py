@@ -16,9 +16,10 @@ from ottla.cli.output import print_facts, print_json, print_table, printable, sa
 from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.queue.letters import CELL_CHARACTERS_MAX, as_document, cell_of
 from ottla.cli.records.decoding import Decoding
+from ottla.client.admin import purging
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
-from ottla.client.admin.queue_state import purge_summary
+from ottla.client.admin.queue_state import blocked_summary, purge_summary
 from ottla.client.admin.stakes.deletions import of_cancelling
 from ottla.client.admin.stakes.group_settings import has_jobs
 from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord, has_frames
@@ -92,7 +93,10 @@ def _others(connection: Connection, name: str) -> str:
     queue = with_admin(connection, lambda admin: admin.describe_queue(name))
     counts = queue.waiting, queue.locked, queue.retrying, queue.scheduled, queue.dead
     others = [f"{count:,} {state}" for state, count in zip(_COLUMNS, counts, strict=True) if count]
-    return f"; select the others with --state: {', '.join(others)}" if others else ""
+    text = f"; select the others with --state: {', '.join(others)}" if others else ""
+    if queue.blocked:
+        text += f"; {with_admin(connection, lambda admin: blocked_summary(admin, queue))}"
+    return text
 
 
 def show(
@@ -129,18 +133,24 @@ def cancel(
     connection: Connection, name: str, ids: Sequence[str], *, yes: bool, as_json: bool
 ) -> None:
     """Ask, and cancel jobs."""
-    stakes = with_admin(connection, lambda to: of_cancelling(to, name, list(dict.fromkeys(ids))))
+    previewed, selected = PreviewedTopics(connection, [name]), list(dict.fromkeys(ids))
+    stakes = with_admin(connection, lambda admin: of_cancelling(admin, name, selected))
     confirm_stakes(stakes, "Cancel them?", yes=yes)
-    change(connection, name, ids, cancels=True, as_json=as_json)
+    count = previewed.change(lambda admin: admin.cancel_jobs(name, selected))
+    _report(name, selected, count, cancels=True, as_json=as_json)
 
 
-def change(
-    connection: Connection, name: str, ids: Sequence[str], *, cancels: bool, as_json: bool
-) -> None:
-    """Cancel jobs or run them now; fail if any of them was not in a state for that."""
+def run_now(connection: Connection, name: str, ids: Sequence[str], *, as_json: bool) -> None:
+    """End the wait of jobs."""
     selected = list(dict.fromkeys(ids))
-    method = Admin.cancel_jobs if cancels else Admin.run_jobs_now
-    count = with_admin(connection, lambda admin: method(admin, name, selected))
+    count = with_admin(connection, lambda admin: admin.run_jobs_now(name, selected))
+    _report(name, selected, count, cancels=False, as_json=as_json)
+
+
+def _report(
+    name: str, selected: Sequence[str], count: int, *, cancels: bool, as_json: bool
+) -> None:
+    """Print how many jobs have changed; fail if any of them was not in a state for that."""
     if as_json:
         print_json({"queue": name, "changed": count, "unchanged": len(selected) - count})
     else:
@@ -154,13 +164,16 @@ def change(
 
 
 def purge(connection: Connection, name: str, *, yes: bool, as_json: bool) -> None:
-    """Show what would be lost, ask, and purge a queue."""
+    """Show what would be lost, ask, and cancel those jobs of a queue."""
     previewed = PreviewedTopics(connection, [name])
-    queue = with_admin(connection, lambda admin: admin.describe_queue(name))
+    queue, scope = with_admin(connection, lambda admin: purging.preview_purge(admin, name))
+    if queue.blocked:
+        blocked = with_admin(connection, lambda admin: blocked_summary(admin, queue))
+        say(f"warning: {blocked}; a purge keeps blocked jobs")
     if has_jobs(queue):
         say(purge_summary(queue))
         confirm(f"Purge queue {name}?", yes=yes)
-    count = previewed.change(lambda admin: admin.purge_queue(name))
+    count = previewed.change(lambda admin: purging.purge(admin, name, scope))
     if as_json:
         print_json({"queue": name, "purged": count})
     else:

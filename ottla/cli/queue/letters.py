@@ -71,12 +71,15 @@ def resend(
     """Ask if other groups would get them too, and resend dead letters."""
 
     async def warnings(admin: Admin) -> list[str]:
-        if not await _pending(admin, name, ids):
-            return []
         return await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
 
-    confirm_stakes(with_admin(connection, warnings), "Resend the dead letters?", yes=yes)
-    done = with_admin(connection, lambda admin: admin.resend_dead_letters(name, ids))
+    letters = with_admin(connection, lambda admin: letters_of(admin, name))
+    previewed = PreviewedTopics(connection, [letters.name])
+    if pending := with_admin(connection, lambda admin: _pending(admin, name, ids)):
+        question = f"Resend {counted(pending.count, 'dead letter')} of queue {name}?"
+        confirm_stakes(with_admin(connection, warnings), question, yes=yes)
+    selected = pending.texts() if pending or ids is None else ids
+    done = previewed.change(lambda admin: admin.resend_dead_letters(name, selected))
     _report(name, "resent", done, as_json=as_json)
 
 

@@ -25,6 +25,7 @@ from ottla.client.admin.resets import ResetPlan, plan_queue_reset
 from ottla.client.admin.size_limits import TopicUsage, find_usages
 from ottla.client.admin.stakes.deletions import of_deleting_queue
 from ottla.client.admin.stakes.settings import changes_of, of_settings
+from ottla.client.admin.transactions import find_blocking
 from ottla.config.topic_settings import MAX_TOPIC_BYTES
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
@@ -78,7 +79,11 @@ def list_(connection: Connection, *, as_json: bool) -> None:
         return await queue_state.describe_queues(admin, await admin.list_queues(on_incomplete=gap))
 
     with failing_if_incomplete() as gap:
-        _print_list(with_admin(connection, call), as_json=as_json)
+        found = with_admin(connection, call)
+        _print_list(found, as_json=as_json)
+        _explain_blocked(
+            connection, [it for it in found.values() if not isinstance(it, OttlaError)]
+        )
 
 
 def _print_list(queues: Mapping[str, QueueDescription | OttlaError], *, as_json: bool) -> None:
@@ -119,6 +124,7 @@ def describe(connection: Connection, names: Sequence[str], *, as_json: bool) -> 
         _explain(queue)
         if usage and usage.is_full:
             say(f"warning: queue {queue.name} is full, and rejects new jobs")
+    _explain_blocked(connection, [queue for queue, _ in queues])
 
 
 def alter(connection: Connection, name: str, configs: Mapping[str, str], *, yes: bool) -> None:
@@ -182,10 +188,11 @@ def reset(
         )
     if dry_run:
         return
-    previewed = PreviewedTopics(connection, (row[0] for row in rows))
     confirm(f"Reset queue {name}?", yes=yes)
+    if not yes:
+        reset_offsets.check_current(planned, with_admin(connection, plan))
     offsets = {each.topic_partition: each.new for each in planned.changes}
-    previewed.change(lambda admin: admin.reset_queue(name, offsets))
+    with_admin(connection, lambda admin: admin.reset_queue(name, offsets))
     if not as_json:
         print(f"reset queue {name}")
 
@@ -217,14 +224,25 @@ def _scheduled_text(count: int | None) -> str:
 
 
 def _summary(queue: QueueDescription) -> dict[str, object]:
-    is_known = not queue.partitions or len(queue.unavailable) < len(queue.partitions)
-    counts = (queue.waiting, queue.locked, queue.retrying) if is_known else (None, None, None)
+    counts = (
+        (queue.waiting, queue.locked, queue.retrying) if queue.is_counted else (None, None, None)
+    )
     oldest_s = queue.oldest_seconds(time.time() * 1000)
     cells = (queue.name, *counts, queue.dead, oldest_s, len(queue.members))
     return dict(zip(COLUMNS, cells, strict=True))
 
 
+def _explain_blocked(connection: Connection, queues: Sequence[QueueDescription]) -> None:
+    if partitions := [each for queue in queues for each in queue.blocked_partitions]:
+        blocking = with_admin(connection, lambda admin: find_blocking(admin, partitions))
+        for queue in queues:
+            if queue.blocked:
+                say(f"warning: {queue_state.blocked_text(queue, blocking)}")
+
+
 def _explain(queue: QueueDescription) -> None:
+    if queue.topic_error:
+        say(f"warning: the jobs of queue {queue.name} cannot be counted: {queue.topic_error}")
     if missing := queue.unavailable:
         partitions = named([each.topic_partition for each in missing])
         say(f"the counts of queue {queue.name} leave out {partitions}: {missing[0].error}")
@@ -283,6 +301,7 @@ def _as_document(queue: QueueDescription, usage: TopicUsage | None) -> dict[str,
         partitions.append(each.topic_partition._asdict() | fields)
     return _summary(queue) | {
         "scheduled": queue.scheduled,
+        "blocked": queue.blocked,
         "archiving": queue.archiving,
         "archiving_error": queue.archiving_error,
         "dead_letter_topic": queue.dead_letter_topic,
