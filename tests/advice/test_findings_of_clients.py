@@ -239,7 +239,7 @@ def test_rules_and_quotas_that_cannot_match_are_listed_and_removed(user, address
         "health/access_checks.py:check_unmatchable", "acl list", "deny rule"
     ) as advice:
         assert "cannot match" in advice.follow()
-        user.run("acl", "remove", "bob*")
+        user.run("acl", "remove", "bob*", "--yes")
     with user.resolving(
         "health/access_checks.py:check_unmatchable", "quota list", "quota cannot match"
     ) as advice:

@@ -95,7 +95,7 @@ class FakeWorker:
             if method == "DELETE":
                 assert self.states[name] == "STOPPED"
                 self.publications_dropped.append(name)
-            if route in {"partitions", "commits", "shared-history"}:
+            if route in {"partitions", "commits", "shared-history", "occupied-targets"}:
                 self.copied = document
                 found = self.positions.pop(0) if self.positions[1:] else self.positions[0]
                 if isinstance(found, TimeoutError):
