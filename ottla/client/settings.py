@@ -22,6 +22,7 @@ from ottla.client.errors import DeserializationError
 from ottla.client.partitioners import Partitioner
 from ottla.client.profile import PROFILE_VARIABLE, load_profile
 from ottla.client.schemas.urls import parse_urls
+from ottla.model.acks import ACKS_DEFAULT, REQUIRED_ACKS
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import (
     BATCH_BYTES_MAX,
@@ -70,16 +71,6 @@ _GROWN_BATCH_BYTES: Final = 1_000_000
 """librdkafka's ``batch.size``, which fits the default ``max.message.bytes``."""
 
 COMPRESSION_CODECS: Final = {None: Codec.NONE} | {codec.name.lower(): codec for codec in Codec}
-
-REQUIRED_ACKS: Final[Mapping[object, int]] = {
-    "all": -1,
-    -1: -1,
-    "-1": -1,
-    0: 0,
-    "0": 0,
-    1: 1,
-    "1": 1,
-}
 
 
 class RegistryClient:
@@ -325,7 +316,7 @@ class SchemaSettings(ConnectionSettings):
 class ProducerSettings(SchemaSettings):
     """How records are collected and sent."""
 
-    acks: Acks | int | str = "all"
+    acks: Acks | int | str = ACKS_DEFAULT
     """When a record is acknowledged. ``"all"`` (or -1): when it is committed, that is, synced to
     disk on every in-sync replica. 1: when the leader has appended it. 0: as soon as possible,
     without any guarantee.

@@ -34,6 +34,7 @@ from ottla.grpc_api import convert
 from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
+from ottla.model.acks import ACKS_DEFAULT, REQUIRED_ACKS
 from ottla.model.errors import RequestTimedOutError, Result, ThrottlingQuotaExceededError
 from ottla.model.ids import NO_TIMESTAMP_MS, TopicPartition
 from ottla.model.limits import (
@@ -42,7 +43,6 @@ from ottla.model.limits import (
     KAFKA_FRAME_TIME_MIN_MS,
     MIB,
 )
-from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.decoding import decode_off_loop
 from ottla.runtime.futures import may_go_unretrieved
@@ -94,7 +94,7 @@ async def begin_produce(
         parts, size_bytes = await decode_off_loop(structured_bytes, translate)
     else:
         parts, size_bytes = _to_append(request, NO_TIMESTAMP_MS)  # Batches have theirs.
-    acks = request.acks or (0 if request.skip_acks else ACKS_ALL)
+    acks = request.acks or (0 if request.skip_acks else REQUIRED_ACKS[ACKS_DEFAULT])
     timeout_ms = request.timeout_ms
     pending = service.begin_produce(parts, acks=acks, timeout_ms=timeout_ms)
     if pending is None:

@@ -57,7 +57,6 @@ MAY_CATCH_EVERYTHING = {
 MAY_PRINT = PACKAGE / "cli"
 MAY_WARN = {  # Any new warning breaks the programs that turn warnings into errors; log it instead.
     PACKAGE / "celery" / "_internal" / "routing.py",  # as kombu's own transports do
-    PACKAGE / "client" / "serialization.py",  # only if the application's filters ask for it
 }
 FOUND_BY_CONVENTION = {
     "ottla.__main__",

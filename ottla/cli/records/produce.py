@@ -20,6 +20,7 @@ from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat, Syntax
 from ottla.cli.records.schema_choice import SchemaChoice, schema_options
 from ottla.config.quantities import duration_ms_of
+from ottla.model.acks import ACKS_DEFAULT
 from ottla.record.builder import Headers
 from ottla.record.declared_types import TYPES_HEADER
 
@@ -256,7 +257,7 @@ def _parse_time_zone(
 @click.option(
     "--acks",
     type=click.Choice(["all", "1", "0"]),
-    default="all",
+    default=ACKS_DEFAULT,
     show_default=True,
     help="all: wait until records are committed and synced to disk; 1: until the leader has "
     "appended them; 0: do not wait.",

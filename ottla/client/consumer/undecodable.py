@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import inspect
 import logging
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from ottla.client.errors import DeserializationError
+from ottla.client.errors import DeserializationError, RecordsFailedError
 from ottla.client.settings import ConsumerSettings, connection_options
 from ottla.model import dead_letters
 from ottla.model.errors import InvalidTopicError, OttlaError
@@ -62,7 +63,8 @@ class UndecodableRecords:
         """Disconnect."""
         producer, self._producer = self._producer, None
         if producer is not None:
-            await producer.stop()
+            with suppress(RecordsFailedError):  # the record of an unfinished copy is read again
+                await producer.stop()
 
     async def _copy(self, error: DeserializationError, topic: str, cause: str) -> None:
         record = error.record

@@ -162,6 +162,11 @@ class ProducerBatch:
         if self.payload is not None:
             self.payload = _renumbered(self)
 
+    def count_records(self) -> int:
+        """Return how many records it has, also while it is open."""
+        builder = self.builder
+        return self.record_count if builder is None else builder.record_count
+
     def seal(self) -> bytes:
         """Return the bytes to send: built the first time, the very same ones from then on."""
         if self.payload is None:

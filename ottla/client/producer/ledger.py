@@ -11,17 +11,23 @@ each change is one operation on a dictionary or a set.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from ottla.client.errors import ClientClosedError, RecordsFailedError, TransactionAbortedError
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 
-if TYPE_CHECKING:
-    from ottla.client.producer.delivery import ProducerBatch
-
 FAILED_BATCHES_MAX: Final = 10_000
 """Of older batches only the number of records is kept, so their handles no longer report them."""
+
+
+class PendingBatch(Protocol):
+    """A batch that has no outcome."""
+
+    topic_partition: TopicPartition
+
+    def count_records(self) -> int:
+        """Return how many records it has so far."""
 
 
 class FailedRecords:
@@ -57,7 +63,7 @@ class Ledger:
     """One for a producer; it outlives the sessions of a producer that reconnects."""
 
     def __init__(self) -> None:
-        self.unsettled: Mapping[int, ProducerBatch] = {}
+        self.unsettled: Mapping[int, PendingBatch] = {}
         """The batches of the current session that have no outcome."""
         self.uncommitted_count = 0
         """Records that were acknowledged in the open transaction."""
@@ -72,16 +78,19 @@ class Ledger:
         """Whether a failure has not been reported."""
         return bool(self._owed or self._older.count)
 
-    def add(self, batch: ProducerBatch, errors: Sequence[tuple[range, OttlaError]]) -> None:
+    def add(
+        self, place: TopicPartition, errors: Sequence[tuple[range, OttlaError]]
+    ) -> FailedRecords | None:
         """Note that some records of a batch have failed."""
         if self.is_closed:
-            return
-        batch.failed = FailedRecords(batch.topic_partition, errors, self._owed)
-        self._owed[batch.failed] = None
+            return None
+        failed = FailedRecords(place, errors, self._owed)
+        self._owed[failed] = None
         if len(self._owed) > FAILED_BATCHES_MAX:
             for oldest in list(self._owed)[: FAILED_BATCHES_MAX // 10]:
                 self._owed.pop(oldest, None)
                 self._older.add(oldest.topic_partition, *oldest.unchecked())
+        return failed
 
     def end_transaction(self) -> None:
         """Forget the transaction's records, because the application learns how it ends."""
@@ -103,8 +112,7 @@ class Ledger:
         self.is_closed = True
         tally = self._take_failures()
         for batch in list(self.unsettled.values()):
-            count = batch.record_count or (batch.builder.record_count if batch.builder else 0)
-            tally.add(batch.topic_partition, count, ClientClosedError(_NOT_AWAITED))
+            tally.add(batch.topic_partition, batch.count_records(), ClientClosedError(_NOT_AWAITED))
         tally.add(None, self.uncommitted_count, left_open())
         return tally.error()
 

@@ -73,10 +73,11 @@ def _deliver() -> None:
 
 
 def _report() -> bool:
-    """Print the failures, and return whether there were any."""
+    """Report the failures as uncaught exceptions, and return whether there were any."""
     errors = [error for ledger in list(_running) if (error := ledger.close())]
     for error in errors:
-        print(f"ottla: a producer was not stopped, and {error}", file=sys.stderr)  # noqa: T201
+        error.add_note("The process has ended without stopping their producer.")
+        sys.excepthook(type(error), error, None)
     return bool(errors)
 
 

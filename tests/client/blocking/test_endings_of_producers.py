@@ -66,7 +66,7 @@ def run(served, program):
 def test_exit_with_a_failed_record_prints_it_and_has_status_120(served, program, stored):
     ended, values = run(served, program)
 
-    assert "ottla: a producer was not stopped, and 1 record failed" in ended.stderr
+    assert "RecordsFailedError: 1 record failed" in ended.stderr
     assert (ended.returncode, values) == (120, stored)
 
 
