@@ -412,9 +412,10 @@ class Cluster:
             user.do(asyncio.sleep(3))
             self._set_clocks(10 * MINUTE_MS)
             self._offer_unclean_election()
+            self._restart_with({})
         else:
             user.do(asyncio.sleep(10))
-        self._restart_with({})
+            self._restart_with({"data.protection.reset": "true"})
         return user.do(user.inventory())
 
     def _set_clocks(self, offset_ms):

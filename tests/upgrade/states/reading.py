@@ -13,6 +13,7 @@ async def read_records(
     servers: str, topics: Sequence[TopicDescription], **options: Any
 ) -> dict[str, list[Any]]:
     """Return every record by ``topic-partition``; large values by their size and their ends."""
+    options.setdefault("isolation_level", "read_uncommitted")
     places = [TopicPartition(t.name, part.partition) for t in topics for part in t.partitions]
     found: dict[TopicPartition, list[Any]] = {place: [] for place in places}
     async with (
