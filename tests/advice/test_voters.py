@@ -54,7 +54,7 @@ def test_founder_is_replaced_and_removed_and_the_cluster_moves(user, brokers):
     eventually(lambda: "is a voter" in user.run("cluster", "remove", 0, status=1))
     rejection = user.run("cluster", "remove", 0, status=1)
     command = user.copy("controller/brokers.py", "cluster voters set", rejection)
-    assert "no running majority" in user.run("cluster", "voters", "set", "0,1", status=1)
+    assert "no running majority" in user.run("cluster", "voters", "set", "0,1", "--yes", status=1)
     user.run(*command, "1,2,3")
     user.run("cluster", "remove", 0)
 
