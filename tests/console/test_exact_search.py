@@ -1,7 +1,7 @@
 """Every way to search a topic gives exactly the records of a plain scan, each once.
 
 The ways are the pages in both directions, both downloads, and the two commands below the list.
-``OTTLA_SEARCH_SEED=7`` tries other topics and searches.
+``SEARCH_SEED=7`` tries other topics and searches.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from tests.integration.test_console import Browser
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
-SEED = int(os.environ.get("OTTLA_SEARCH_SEED", "0"))
+SEED = int(os.environ.get("SEARCH_SEED", "0"))
 PAGES_MAX = 500
 
 CONDITIONS = {
