@@ -138,7 +138,6 @@ class ProducerOptions(SchemaOptions, total=False):
     value_serializer: Serializer | None
     key_schema: SchemaFormat
     value_schema: SchemaFormat
-    declare_types: bool
     allow_auto_create_topics: bool
 
 
@@ -399,11 +398,6 @@ class ProducerSettings(SchemaSettings):
     """Encodes values by a [schema](schemas.md#python) of the subject ``TOPIC-value``. ``"avro"``,
     ``"json"`` or ``"protobuf"``: register the schema of each value's class. ``"latest"``: use the
     subject's latest version, and register nothing.
-    """
-
-    declare_types: bool = False
-    """Whether a class or dictionary that is sent as JSON, without a schema or a serializer, gets a
-    header that tells [tables](tables.md#writing) which of its strings are decimals, times or text.
     """
 
     allow_auto_create_topics: bool = True

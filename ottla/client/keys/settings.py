@@ -24,7 +24,6 @@ class UntypedKeysOptions(SchemaOptions, total=False):
     value_serializer: Serializer | None
     key_schema: SchemaFormat
     value_schema: SchemaFormat
-    declare_types: bool
     key_deserializer: Deserializer | None
     value_deserializer: Deserializer | None
 
@@ -44,7 +43,6 @@ class KeysSettings(SchemaSettings):
     value_serializer: Serializer | None = None
     key_schema: SchemaFormat = None
     value_schema: SchemaFormat = None
-    declare_types: bool = False
     key_deserializer: Deserializer | None = None
     value_deserializer: Deserializer | None = None
     key_type: object = None
