@@ -55,6 +55,7 @@ from ottla.config.transaction_settings import TransactionsConfig, transactions_c
 from ottla.config.values import HIDDEN
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
+from ottla.model.limits import REPLICAS_FOR_FAILOVER
 
 
 class BadConfigurationError(Exception):
@@ -298,6 +299,7 @@ def broker_config(
         else:
             canonical[known] = value
     _derive_listeners(canonical)
+    _replicate_on_voters(canonical)
     # A setting that was refused counts as not set below, so that it is reported once.
     reader = _Reader(canonical)
     if default_log_dir is None and not reader.text("log.dir"):
@@ -324,6 +326,12 @@ def _derive_listeners(canonical: dict[str, str]) -> None:
             canonical.setdefault(key, str(parse_address(SETTINGS[key].default)._replace(host=host)))
     if host is not None or name != PLAINTEXT:
         canonical.setdefault("listeners", f"{name}://{kafka}")
+
+
+def _replicate_on_voters(canonical: dict[str, str]) -> None:
+    """Give new topics three replicas by default, if the cluster has the voters for them."""
+    if len(_Reader(canonical).voters("controller.quorum.voters")) >= REPLICAS_FOR_FAILOVER:
+        canonical.setdefault("default.replication.factor", str(REPLICAS_FOR_FAILOVER))
 
 
 def catch_up_rate(values: Mapping[str, str]) -> int | None:
