@@ -94,7 +94,7 @@ def keys_and_groups(servers, admin, cluster_id):
         group_id="g",
         auto_offset_reset="earliest",
     ) as consumer:
-        assert [consumer.getone().key for _ in range(2)] == [f'"{key}"'.encode(), str(key).encode()]
+        assert [consumer.getone().key for _ in range(2)] == [str(key).encode()] * 2
         assert not admin.describe_group("g").members[0].is_classic
         consumer.commit()
     assert [each.group_id for each in admin.list_groups(on_incomplete=incomplete.append)] == ["g"]
