@@ -6,6 +6,10 @@ them alter.
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from ottla.client import Producer
+from ottla.model.errors import OttlaError
 from tests.access.kafka_rows import CREATE
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
@@ -65,6 +69,20 @@ def row(
     return Row(route, requires, is_served, variant)
 
 
+def in_open_transaction(plain: Row) -> Row:
+    async def is_served(broker: SecuredBroker) -> bool:
+        await broker.create_doomed_topic()
+        async with Producer(broker.address, transactional_id=TRANSACTIONAL_ID) as producer:
+            await producer.begin_transaction()
+            await producer.send_and_wait(DOOMED_TOPIC, b"x")
+            served = await plain.is_served(broker)
+            with suppress(OttlaError):  # The console has aborted it already.
+                await producer.abort_transaction()
+        return served
+
+    return plain._replace(is_served=is_served)
+
+
 RECORD = "/topics/{topic}/records/{partition}/{offset}"
 
 CONSOLE_ROWS = [
@@ -118,7 +136,8 @@ CONSOLE_ROWS = [
     row("GET /subjects/{subject:path}", "describe topic or alter cluster"),
     row("GET /schemas/{schema}", "describe topic or describe cluster")._replace(on_any_name=True),
     row("GET /transactions", "describe transactional_id", shows=TRANSACTIONAL_ID, all="1"),
-    row("POST /transactions", "alter cluster and describe transactional_id", id=TRANSACTIONAL_ID),
+    in_open_transaction(row("POST /transactions", "alter cluster and describe transactional_id",
+        id=TRANSACTIONAL_ID)),
 
     row("GET /connectors", "describe cluster", shows=CONNECTOR),
     row("GET /connectors/{connector:path}", "describe cluster"),

@@ -43,7 +43,7 @@ class Cluster:
         )
         self.authorizer = Authorizer(self, super_users=(), allow_without_rule=False)
         member = SimpleNamespace(assignment=assignment, target_assignment=target_assignment)
-        self.group = SimpleNamespace(members=[member])
+        self.group = SimpleNamespace(members=[member], topics=[])
 
     async def submit(self, request):
         return self.group

@@ -236,8 +236,8 @@ def test_every_problem_of_the_configuration_has_a_line(
     assert lines[0].startswith("ottla: unknown setting 'num.partition'; did you mean num.part")
 
 
-def test_topic_that_cannot_exist_is_refused_before_connecting(capsys: CaptureFixture) -> None:
-    status, sentence = said(capsys, "consume", "a/b", "--from-beginning")
+def test_topic_that_cannot_exist_is_refused_before_connecting(capfd: CaptureFixture) -> None:
+    status, sentence = said(capfd, "consume", "a/b", "--from-beginning")
 
     assert status == 1
     assert "topic name 'a/b' has an invalid character" in sentence

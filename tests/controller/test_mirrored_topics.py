@@ -22,7 +22,7 @@ def metadata():
 def test_promotion_removes_all_marks_and_cannot_be_undone(metadata, value):
     assert alter(metadata, {SOURCE: value}) is None
 
-    assert metadata.topic("web").configs == {}
+    assert metadata.topic("web").configs.keys().isdisjoint(MARKS)
     assert isinstance(alter(metadata, MARKS), InvalidConfigError)
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.transactions import TransactionDescription, TransactionListing
+from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.errors import ProducerFencedError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
@@ -95,4 +96,7 @@ async def test_ids_are_listed_described_and_aborted(
         1_000,
     )
     assert [(one.topic, one.partition) for one in described.partitions] == [("web", 1)]
-    assert transactions.requested == [("list", ["Ongoing"], [], -1, ""), ("abort", "pay")]
+    assert transactions.requested == [
+        ("list", ["Ongoing"], [], -1, ""),
+        ("abort", AbortOpenTransaction(transactional_id="pay")),
+    ]

@@ -48,7 +48,7 @@ async def blocker(move):
 
 
 async def run_command_in(move, text):
-    await move.ottla(*shlex.split(re.search("`ottla (.*?)`", text)[1]))
+    await move.ottla(*shlex.split(re.search("`ottla (.*?)`", text)[1]), "--yes")
 
 
 async def is_promoted(move):

@@ -41,7 +41,7 @@ async def schedule(_, producer, topic, value):
 
 async def publish(api, _, topic, value):
     record = {} if value is None else {"value_base64": base64.b64encode(value).decode()}
-    path = f"/v1/topics/{topic}/batch"
+    path = f"/v1/topics/{topic}/batch?schema=false"
     reply = await request(api.broker.http_address.port, "POST", path, {"records": [record]})
     if reply.status != 200:
         assert reply.json["error"]["code"] == InvalidRecordError.name

@@ -9,6 +9,7 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.events import RequestReceived
 
+from ottla.testing.broker_process import free_port
 from tests.client.transports.links import ConnectProxy, Link, Listener
 
 HOSTS = ("::1", "127.0.0.1")
@@ -43,7 +44,9 @@ def test_call_finds_the_address_that_serves(transport, run, healthy, other):
     async def scenario():
         async with AsyncExitStack() as stack:
             enter = stack.enter_async_context
-            link = await enter(Link(await enter(transport.grpc_server()), host=healthy))
+            link = await enter(
+                Link(await enter(transport.grpc_server()), host=healthy, port=free_port())
+            )
             if other:
                 await enter(other(HOSTS[1 - HOSTS.index(healthy)], link.port))
             return await (await enter(transport.client(link.port, "localhost"))).status()

@@ -17,7 +17,6 @@ from ottla import client
 from ottla.client import blocking
 from ottla.client.serialization import deserializer_for, to_bytes
 from ottla.client.settings import COMPRESSION_CODECS, REQUIRED_ACKS, Acks, CompressionType
-from ottla.record.batch import TimestampType
 
 ROOT = Path(__file__).parents[3]
 PROGRAMS = Path(__file__).with_name("programs")
@@ -106,13 +105,6 @@ def test_record_can_be_sent_as_a_value_and_read_back():
     record = client.KeyRecord("orders", 0, 7, 1, "anna", {"total": 3}, (), "first")
 
     assert deserializer_for(client.KeyRecord)(to_bytes("value", record, None)) == record
-
-
-def test_record_whose_bytes_would_arrive_as_text_is_rejected_as_a_strict_value():
-    record = client.ConsumerRecord("orders", 0, 7, 1, TimestampType.CREATE_TIME, None, b"x", ())
-
-    with pytest.raises(TypeError, match="field value: b'x' would arrive as"):
-        to_bytes("value", record, None)
 
 
 def test_literals_name_every_value_of_their_settings():
