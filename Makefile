@@ -147,6 +147,11 @@ journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQ
 	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.journeys \
 	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
 
+.PHONY: table-migrations
+table-migrations: $(READY) ## topics and a warehouse follow generated migrations through kills; needs PostgreSQL, Java and Maven; SEED=1 QUICK=1 PLANT=1
+	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m tests.table_migrations $(if $(SEED),--seed $(SEED)) $(if $(QUICK),--rounds 4) $(if $(PLANT),--plant)
+
 .PHONY: queries
 queries: $(READY)    ## generated SQL, with and without --typed, beside DuckDB on the source; SEED=1 COUNT=2000 ONLY=NUMBER BASE=DIRECTORY
 	@$(PY) -m tests.queries $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \

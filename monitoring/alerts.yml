@@ -346,6 +346,14 @@ groups:
         annotations:
           summary: "A connector has failed, cannot query its database, or has lost its slot."
           description: "`ottla connect list` gives the reason."
+      - alert: OttlaConnectorTableStopped
+        expr: 'max by (job, connector) (ottla_connect_warnings{job=~"connect-ottla.*"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A connector cannot follow a table (docs/connect.md#migrations), so its topic differs."
+          description: "`ottla connect list` gives the reason and the remedy."
       - alert: OttlaConnectorRetainsWal
         expr: 'max by (job, connector) (ottla_connect_is_retaining_too_much_wal{job=~"connect-ottla.*"}) > 0'
         for: 10m

@@ -566,6 +566,19 @@ ROWS: Final = {
             ),
         ),
         Signal(
+            "Tables that connectors cannot follow",
+            "max by (job, connector) (ottla_connect_warnings{$connect_job})",
+            legend="{{connector}}",
+            alert=Alert(
+                "OttlaConnectorTableStopped",
+                "> 0",
+                "5m",
+                WARNING,
+                "a connector [cannot follow a table](connect.md#migrations), so its topic differs",
+                "`ottla connect list` gives the reason and the remedy",
+            ),
+        ),
+        Signal(
             "WAL retained by PostgreSQL",
             "max by (job, connector) (ottla_connect_retained_wal_bytes{$connect_job})",
             legend="{{connector}}",

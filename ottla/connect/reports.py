@@ -95,7 +95,7 @@ def report(
             slot = _slot(client, name, config)
         if config.get("connector.class") == postgres.CLASS:
             offsets = client.offsets(name)
-            warnings, snapshot = warnings_in(name, offsets), snapshot_in(offsets)
+            warnings, snapshot = warnings_in(offsets), snapshot_in(offsets)
         elif mirror.copies_groups(config):
             commits = client.commits(name)
         elif compares_topics and mirror.copies_records(config):

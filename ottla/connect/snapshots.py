@@ -6,7 +6,7 @@ A request is part of the connector's settings, and the task stores its progress 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
@@ -65,19 +65,10 @@ def predates_progress(offsets: postgres.Offsets) -> bool:
     return is_past and snapshot_in(offsets) is None
 
 
-def with_request(
-    config: Mapping[str, str], request: str, tables: Sequence[str], dropped: Collection[str]
-) -> dict[str, str]:
-    """Return settings that make the task copy these tables again, or all of them.
-
-    A table among ``dropped`` loses all its keys, so it must be named exactly.
-    """
-    gone = {
-        table: name for table in tables for name in (table, f"public.{table}") if name in dropped
-    }
+def with_request(config: Mapping[str, str], request: str, tables: Sequence[str]) -> dict[str, str]:
+    """Return settings that make the task copy these tables again, or all of them."""
     return {
         **postgres.upgraded(config),
         REQUEST: request,
-        "ottla.snapshot.tables": postgres.table_list(each for each in tables if each not in gone),
-        "ottla.snapshot.dropped.tables": postgres.table_list(gone.values()),
+        "ottla.snapshot.tables": postgres.table_list(tables),
     }

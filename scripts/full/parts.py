@@ -95,6 +95,7 @@ NIGHTLY: Final = (
     Part("fuzz", 1, "make fuzz"),
     Part("values", 15, "make values SEED={seed}"),
     Part("journeys", 20, "make journeys SEED={seed}"),
+    Part("table-migrations", 12, "make table-migrations SEED={seed}"),
     Part("queries", 20, "make queries SEED={seed}"),
     Part("streams", 10, "make streams"),
     Part("django", 3, "make django"),

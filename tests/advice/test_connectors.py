@@ -10,15 +10,12 @@ from tests.advice.user import read_until, running
 from tests.connect.fake_worker import FakeWorker
 
 
-def test_warning_leads_to_a_snapshot_of_its_table(user):
+def test_snapshot_that_is_not_awaited_is_found_in_the_list(user):
     with FakeWorker() as worker:
         user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
         worker.capture("shop")
-        warning = {"warning lasting truncate public.a b": "table public.a b was truncated"}
-        worker.offsets = [{"partition": {"ottla": "tables"}, "offset": warning}]
 
-        listed = user.run("connect", "list")
-        started = user.follow("connect/table_warnings.py", "connect snapshot", listed, "--no-wait")
+        started = user.run("connect", "snapshot", "shop", "--table", "a b", "--no-wait")
 
         assert worker.configs["shop"]["ottla.snapshot.tables"] == "public.a b"
         assert "finished at" in user.follow("cli/connect/snapshot.py", "connect list", started)

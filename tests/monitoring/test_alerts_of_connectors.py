@@ -28,6 +28,8 @@ def test_problems_of_a_connector_and_its_worker_raise_their_alerts(jobs, tmp_pat
 
             worker.slot = {"retained_bytes": 2 << 30}
             job.wait_firing("OttlaConnectorRetainsWal", 'connector="shop"')
+            worker.offsets = [{"partition": {"ottla": "tables"}, "offset": {"warning a": "no key"}}]
+            job.wait_firing("OttlaConnectorTableStopped", 'connector="shop"')
             worker.fail("shop", "a.B: no login")
             job.wait_firing("OttlaConnectorFailing", 'connector="shop"')
 

@@ -2,7 +2,7 @@
 
 import json
 import sys
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import psycopg
@@ -54,7 +54,14 @@ class Source:
             for each in self.messages(topic, until_key)
         ]
 
-    def messages(self, topic, until_key=None):
+    def rows(self, table):
+        latest = {each.key(): each.value() for each in self.messages(table)}
+        return [json.loads(value) for value in latest.values() if value is not None]
+
+    def messages(self, table, until_key=None):
+        return self.messages_of(f"{self.name}.public.{table}", until_key)
+
+    def messages_of(self, topic, until_key=None):
         """Return the raw records up to this key, or else to the end of the topic."""
         consumer = Consumer(
             {
@@ -64,7 +71,7 @@ class Source:
                 "enable.partition.eof": until_key is None,
             }
         )
-        found, topic = [], f"{self.name}.public.{topic}"
+        found = []
         with closing(consumer):
             self.until(lambda: topic in consumer.list_topics(timeout=PATIENCE_S).topics)
             unread = set(consumer.list_topics(topic, PATIENCE_S).topics[topic].partitions)
@@ -84,6 +91,15 @@ class Source:
             for offset, (key, value) in enumerate(records):
                 sink.add(value, key, 1, [], "t", 0, offset)
                 sink.flush()
+
+    @contextmanager
+    def stopped(self):
+        """The connector reads the block's changes only after it, with the catalog of then."""
+        client = WorkerClient(self.connect.url)
+        client.stop(self.name)
+        self.until(lambda: not client.status(self.name).tasks)
+        yield
+        client.resume(self.name)
 
     def until(self, condition):
         wait_until(condition, lambda: self.connect("list"), timeout_s=PATIENCE_S, interval_s=0.5)

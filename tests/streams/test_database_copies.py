@@ -223,39 +223,22 @@ def test_large_values_survive_updates_and_new_keys_in_a_table_with_odd_names(sou
     assert None not in {key["Row Id"]: row for key, row in records}[1].values()
 
 
-def test_what_the_log_does_not_carry_is_a_warning_that_outlives_a_restart(source):
-    source.sql("""CREATE TABLE emptied (id int PRIMARY KEY); INSERT INTO emptied VALUES (1);
-        CREATE TABLE altered (id int PRIMARY KEY); CREATE TABLE widened (id int PRIMARY KEY);
-        CREATE TABLE dropped (id int PRIMARY KEY); CREATE TABLE unkeyed (id int PRIMARY KEY);
-        CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY RANGE (id);
-        CREATE TABLE part PARTITION OF parts DEFAULT; INSERT INTO parts VALUES (1)""")
-    source.add()
-    source.records("parts", 1)
-    source.sql("INSERT INTO parts VALUES (2)")
-    assert [key["id"] for key, _ in source.records("parts", 2)] == [1, 2]
-    assert source.connect.warnings(source.name) == ""
+def test_table_that_cannot_be_followed_is_a_warning_that_outlives_a_restart(source):
+    source.sql("""CREATE TABLE users (id int PRIMARY KEY);
+        CREATE TABLE unkeyed (id int PRIMARY KEY)""")
+    source.add("--wait")
 
-    source.sql("""TRUNCATE emptied, part; ALTER TABLE altered ADD n int DEFAULT 7;
-        ALTER TABLE widened ADD n int; INSERT INTO widened VALUES (1, 2); DROP TABLE dropped;
-        ALTER TABLE unkeyed DROP CONSTRAINT unkeyed_pkey; CREATE TABLE later (n int)""")
-    warnings = (
-        "emptied was truncated",
-        "altered had its columns",
-        "dropped was dropped",
-        "parts had a partition",
-        "unkeyed is not copied",
-        "later is not copied",
-    )
+    source.sql("""ALTER TABLE unkeyed DROP CONSTRAINT unkeyed_pkey; INSERT INTO unkeyed VALUES (1);
+        CREATE TABLE later (n int)""")
+    warnings = ("unkeyed is not copied", "later is not copied")
     source.until_warned(*warnings)
-    assert source.records("widened", 1) == [({"id": 1}, {"id": 1, "n": 2})]
     source.sql("DELETE FROM unkeyed")
 
     source.connect("restart", source.name)
-    source.sql("INSERT INTO parts VALUES (3)")
-    source.records("parts", 3)
+    source.sql("INSERT INTO users VALUES (3)")
+    source.records("users", 3)
     source.sql("DELETE FROM later; DELETE FROM unkeyed")
     source.until_warned(*warnings)
-    assert "widened" not in source.connect("list")
 
 
 def test_every_reason_is_given_and_nothing_is_changed(source):

@@ -1,4 +1,4 @@
-"""After ``ottla connect snapshot``, a topic equals its table, whatever has happened to it."""
+"""After a snapshot, requested or not, a topic equals its table, whatever has happened to it."""
 
 # ruff: noqa: F811 -- the fixtures are imported
 import json
@@ -6,6 +6,7 @@ import random
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import pytest
 
@@ -23,6 +24,7 @@ from ottla.connect import postgres  # noqa: E402
 from ottla.connect.problems import Problem, problems_of  # noqa: E402
 from ottla.connect.reports import report  # noqa: E402
 from ottla.connect.worker_client import WorkerClient  # noqa: E402
+from ottla.record.captured_tables import TABLES_TOPIC, captured_tables  # noqa: E402
 from ottla.record.key_hash import partition_for_key  # noqa: E402
 from tests.commands import run_ottla  # noqa: E402
 from tests.streams.source_database import server, source  # noqa: E402, F401
@@ -38,8 +40,8 @@ def differing(source, table):
     latest = {each.key(): each.value() for each in source.messages(table)}
     in_topic = [value.decode() for value in latest.values() if value is not None]
     in_table = {row for (row,) in source.sql(f"SELECT row_to_json(t)::text FROM {table} t")}
-    assert len(set(in_topic)) == len(in_topic)
-    return sorted(in_table.symmetric_difference(in_topic))[:5]
+    repeated = len(in_topic) - len(set(in_topic))
+    return sorted(in_table.symmetric_difference(in_topic))[:5] + ["repeated"] * bool(repeated)
 
 
 def follow_advice(source):
@@ -47,27 +49,139 @@ def follow_advice(source):
     return source.connect(*shlex.split(command))
 
 
-def test_snapshot_mends_all_that_the_log_does_not_carry(source):
-    for table in ("emptied", "altered", "rekeyed", "dropped"):
+def until_equal(source, *tables):
+    source.until(lambda: not any(differing(source, table) for table in tables))
+
+
+def described(source):
+    pairs = [(each.key(), each.value()) for each in source.messages_of(TABLES_TOPIC)]
+    found = captured_tables(pairs).values()
+    return {each.table: each for each in found if each.connector == source.name}
+
+
+MIGRATIONS = {
+    "emptied": "TRUNCATE emptied",
+    "added": "ALTER TABLE added ADD plain int, ADD filled int DEFAULT 7",
+    "narrowed": "ALTER TABLE narrowed DROP n",
+    "renamed": "UPDATE renamed SET n = 3; ALTER TABLE renamed RENAME id TO code",
+    "rewritten": "ALTER TABLE rewritten ALTER n TYPE int USING n + 1",
+    "rekeyed": "DELETE FROM rekeyed WHERE id = 2; "
+    "ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey, ADD PRIMARY KEY (n, id)",
+    "relabelled": "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'",
+    "returned": "ALTER TABLE returned RENAME TO away; DELETE FROM away WHERE id = 1; "
+    "ALTER TABLE away RENAME TO returned",
+    "swapped": "DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY); "
+    "INSERT INTO swapped VALUES (9)",
+}
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_topics_follow_all_that_the_log_does_not_carry(source, is_stopped):
+    source.sql("CREATE TYPE mood AS ENUM ('ok')")
+    for table in (*MIGRATIONS, "dropped", "moved"):
         source.sql(f"""CREATE TABLE {table} (id int PRIMARY KEY, n int);
             INSERT INTO {table} VALUES (1, 10), (2, 20)""")
-    source.sql("""CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY RANGE (id);
+    source.sql("""ALTER TABLE relabelled ADD moods mood[] DEFAULT '{ok}';
+        CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY RANGE (id);
         CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (5);
         CREATE TABLE high PARTITION OF parts DEFAULT; INSERT INTO parts VALUES (1), (7)""")
-    assert ": 10 rows" in source.add("--wait", "--set", "topic.creation.default.partitions=3")
-    source.sql("""TRUNCATE emptied; ALTER TABLE altered ADD added int DEFAULT 7;
-        ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey, ADD PRIMARY KEY (n, id);
-        DROP TABLE dropped, low;
-        CREATE TABLE later (id int PRIMARY KEY); INSERT INTO later VALUES (1)""")
+    assert ": 24 rows" in source.add("--wait", "--set", "topic.creation.default.partitions=3")
 
-    assert ": 6 rows, 5 keys deleted" in source.connect("snapshot", source.name)
+    with source.stopped() if is_stopped else nullcontext():
+        for migration in MIGRATIONS.values():
+            source.sql(migration)
+        source.sql("""DROP TABLE dropped, low; ALTER TABLE moved RENAME TO arrived;
+            CREATE TABLE later (id int PRIMARY KEY); INSERT INTO later VALUES (1)""")
 
-    tables = ("emptied", "altered", "rekeyed", "parts", "later")
-    assert [row for table in tables for row in differing(source, table)] == []
+    until_equal(source, "later", "arrived", "parts", *MIGRATIONS)
+    source.until(lambda: reported(source).snapshot.is_finished)
+    assert (source.rows("dropped"), source.rows("moved")) == ([], [])
     assert max(source.messages("rekeyed"), key=lambda each: each.timestamp()).value() is not None
-    assert ": 0 rows, 2 keys deleted" in follow_advice(source)  # only when it is named
     assert source.connect.warnings(source.name) == ""
-    assert len(source.left()) == 2
+    assert {name for name, each in described(source).items() if each.is_dropped} == {
+        "dropped",
+        "moved",
+    }
+
+
+def test_table_is_described_before_and_after_a_migration(source):
+    source.sql("""CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN price AS numeric(6,2);
+        CREATE TABLE users (id int PRIMARY KEY, gone int, moods mood[], due price, name varchar(5));
+        INSERT INTO users VALUES (1)""")
+    source.add("--wait")
+    first = described(source)["users"]
+
+    source.sql("ALTER TABLE users DROP gone; ALTER TABLE users RENAME name TO title")
+    source.until(lambda: described(source)["users"].version > first.version)
+    source.until(lambda: not described(source)["users"].is_copying)
+
+    second, (_, row) = described(source)["users"], source.messages("users")
+    header = json.loads(dict(row.headers())["ottla.table"])
+    columns = [
+        [1, "id", "integer"],
+        [3, "moods", "text[]"],
+        [4, "due", "numeric(6,2)"],
+        [5, "title", "character varying(5)"],
+    ]
+    assert (first.has_all_rows, first.current_from, first.key) == (True, {}, ("id",))
+    assert [[each.number, each.name, each.type] for each in second.columns] == columns
+    assert (header["version"], header["columns"]) == (second.version, columns)
+    assert second.current_from[row.partition()] == row.offset()
+
+
+@pytest.mark.parametrize("layout", ["(id int, n int)", "(n int) PARTITION BY LIST (n)"])
+def test_table_without_a_key_stops_alone_until_its_remedy_is_run(source, layout):
+    source.sql("CREATE TABLE users (id int PRIMARY KEY)")
+    source.add("--wait")
+    source.sql(f"CREATE TABLE log {layout}")
+    if "PARTITION" in layout:
+        source.sql("CREATE TABLE rest PARTITION OF log DEFAULT")
+    source.sql("INSERT INTO log (n) VALUES (1), (1); INSERT INTO users VALUES (1)")
+    source.until_warned("log is not copied")
+    until_equal(source, "users")
+
+    source.sql(re.search(r"\((ALTER TABLE .*)\)", source.connect.warnings(source.name))[1])
+
+    until_equal(source, "log")
+    assert source.connect.warnings(source.name) == ""
+
+
+def test_changes_have_generated_columns_as_the_snapshot_has_them(source):
+    expressions = {
+        "int": "n * 2",
+        "numeric(6,2)": "n",
+        "text": "n::text",
+        "date": "'2026-01-31'::date + n",
+        "interval": "n * interval '1 day 1.5 s'",
+        "money": "n * '1.5'::money",
+        "int[]": "ARRAY[n]",
+    }
+    columns = ", ".join(
+        f"c{number} {kind} GENERATED ALWAYS AS ({expression}) STORED"
+        for number, (kind, expression) in enumerate(expressions.items())
+    )
+    source.sql(f"""CREATE TABLE sums (id int PRIMARY KEY, {columns}, n int);
+        INSERT INTO sums (id, n) VALUES (1, 3)""")
+    source.add("--wait")
+
+    source.sql("UPDATE sums SET n = 3; INSERT INTO sums (id) VALUES (2)")
+
+    copied, changed, _ = source.messages("sums", 2)
+    assert changed.value() == copied.value()
+    assert json.loads(changed.headers()[0][1]) == json.loads(copied.headers()[0][1])
+    assert source.connect.warnings(source.name) == ""
+
+
+def test_copy_gives_way_to_the_next_statement_of_a_migration(source):
+    source.sql("""CREATE TABLE big (id int PRIMARY KEY); CREATE TABLE small (id int PRIMARY KEY);
+        INSERT INTO big SELECT generate_series(1, 2000000)""")
+    source.add("--wait", "--table", "small")
+    source.add("--replace", "--table", "big")
+    source.until(lambda: (now := reported(source).snapshot).table == "public.big" and now.rows)
+
+    source.sql("SET lock_timeout = '10s'; TRUNCATE big")
+
+    assert reported(source).snapshot.rows < 1_000_000
 
 
 def test_rows_that_change_during_an_interrupted_snapshot_never_go_back(source):
@@ -103,10 +217,10 @@ def test_rows_that_change_during_an_interrupted_snapshot_never_go_back(source):
 def test_snapshot_of_a_new_table_includes_a_transaction_from_before_it_was_published(source):
     source.sql("CREATE TABLE first (id int PRIMARY KEY)")
     source.add("--wait")
-    source.sql("CREATE TABLE later (id int PRIMARY KEY)")
     with psycopg.connect(source.address) as writer:
-        writer.execute("INSERT INTO later VALUES (1)")
-        source.connect("snapshot", source.name, "--table", "later", "--no-wait")
+        with source.stopped():
+            source.sql("CREATE TABLE later (id int PRIMARY KEY)")
+            writer.execute("INSERT INTO later VALUES (1)")
         source.until(lambda: "waiting for open transactions" in source.connect("list"))
         source.sql("INSERT INTO first VALUES (5)")
         source.records("first", 5)
@@ -149,7 +263,7 @@ def test_connector_that_wrote_null_for_deletions_is_mended_with_its_topic(source
     source.sql("DELETE FROM users WHERE id = 2")
     source.until(lambda: differing(source, "users") == [])
     last_row = [each for each in source.messages("users") if each.value()][-1]
-    assert last_row.headers() == [("ottla.types", b"{}")]
+    assert dict(last_row.headers())["ottla.types"] == b"{}"
 
 
 def test_lost_slot_is_announced_reported_and_mended_without_deleting_topics(source):
@@ -172,8 +286,7 @@ def test_lost_slot_is_announced_reported_and_mended_without_deleting_topics(sour
         source.sql("SELECT pg_reload_conf()")
 
     source.connect("remove", source.name, "--yes")
-    assert "an earlier connector" in source.add("--wait")
-    follow_advice(source)
+    assert "1 key deleted" in source.add("--wait")
 
     assert differing(source, "users") == []
 

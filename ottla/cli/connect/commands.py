@@ -228,7 +228,16 @@ def up(
     help="Connector setting that overrides all others; can be repeated.",
 )
 @click.option(
-    "--replace", is_flag=True, help="Reconfigure an existing connector, keeping its position."
+    "--replace",
+    is_flag=True,
+    help="Reconfigure an existing connector, keeping its position and its masks.",
+)
+@click.option(
+    "--unmask",
+    "unmasked",
+    metavar="SCHEMA.TABLE.COLUMN",
+    multiple=True,
+    help="With --replace, remove the mask of this column; can be repeated.",
 )
 @click.option(
     "--wait", is_flag=True, help="Show the progress of a database's snapshot until it has finished."
@@ -248,6 +257,7 @@ def add(
     config_file: BinaryIO | None,
     settings: Sequence[str],
     replace: bool,
+    unmasked: Sequence[str],
     wait: bool,
     worker: str,
 ) -> None:
@@ -285,7 +295,15 @@ def add(
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
-    work.add(worker, name, config, replace=replace, since_promotion=since_promotion, append=append)
+    work.add(
+        worker,
+        name,
+        config,
+        replace=replace,
+        since_promotion=since_promotion,
+        append=append,
+        unmasked=unmasked,
+    )
     if wait:
         from ottla.cli.connect.snapshot import await_end  # noqa: PLC0415 -- as above
 
@@ -326,7 +344,7 @@ def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool
 def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) -> None:
     """Copy tables again, and delete the keys of rows that are gone.
 
-    Use it after TRUNCATE or ALTER TABLE, for a new table, and after an interrupted snapshot.
+    A connector does this by itself after migrations. Use it if a topic was changed or deleted.
     Changes keep arriving meanwhile. The worker takes the snapshot, so Ctrl-C does not stop it.
     """
     from ottla.cli.connect.snapshot import request  # noqa: PLC0415 -- only what the command needs

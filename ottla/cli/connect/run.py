@@ -18,6 +18,7 @@ from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.config.text import NotTextError, decode_text
 from ottla.connect import mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
+from ottla.connect.masks import with_earlier_masks
 from ottla.connect.plugin import PACKAGE
 from ottla.connect.problems import all_warnings
 from ottla.connect.reports import Report, all_reports, report
@@ -114,6 +115,7 @@ def add(
     replace: bool,
     since_promotion: bool = False,
     append: bool = False,
+    unmasked: Sequence[str] = (),
 ) -> None:
     """Make a connector, and say whether it runs."""
     if not _NAME.fullmatch(name):
@@ -136,8 +138,10 @@ def add(
                 f"connector {name} already exists; add --replace to reconfigure it, or remove it "
                 f"with 'ottla connect remove {name}'"
             )
+        earlier = {} if before is None else client.config(name)
         if before is not None:
-            postgres.check_same_keys(client.config(name), config)
+            postgres.check_same_keys(earlier, config)
+        config, kept_masks = with_earlier_masks(earlier, config, unmasked)
         put_away = secrets.put_away(name, config, folder, declared)
         try:
             _check_database(client, name, put_away)
@@ -157,6 +161,8 @@ def add(
     prefix = config.get("topic.prefix")
     topics = f"; its topics begin with '{prefix}.'" if prefix else ""
     print(f"{name} is {status.state.lower()}{topics}")
+    if kept_masks:
+        say(f"it keeps its masks for {named(kept_masks)}; to remove one, name it with --unmask")
     for warning in added.warnings:
         say(f"warning: {warning}")
 

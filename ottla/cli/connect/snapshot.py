@@ -18,7 +18,6 @@ from ottla.connect.errors import ConnectError, UnknownConnectorError
 from ottla.connect.reports import report
 from ottla.connect.secrets import secrets_directory
 from ottla.connect.snapshots import REQUEST, Snapshot, predates_progress, snapshot_in, with_request
-from ottla.connect.table_warnings import dropped_tables
 from ottla.connect.tasks import RUNNING, ConnectorStatus
 from ottla.connect.worker_client import WorkerClient
 
@@ -46,14 +45,13 @@ def request(url: str, name: str, tables: Sequence[str], *, wait: bool) -> None:
         found = report(client, client.status(name), secrets_directory(os.environ))
         if standstill := _standstill(found.status):
             raise ConnectError(f"{standstill}; a snapshot needs a running connector")
-        offsets = client.offsets(name)
-        latest = snapshot_in(offsets)
+        latest = snapshot_in(client.offsets(name))
         if latest is not None and latest.is_initial and not latest.is_finished:
             # A request restarts the task, and with it the initial snapshot.
             say(f"waiting for the initial snapshot of {name}, which is {printable(str(latest))}")
             _follow(client, name, lambda now: now.is_finished, "no other snapshot was requested")
             config = client.config(name)
-        config = with_request(config, request_id, tables, dropped_tables(offsets))
+        config = with_request(config, request_id, tables)
         problems = client.check_snapshot(name, config)
         if problems is None:
             problems = ["the worker has no plugin that takes snapshots; upgrade and restart it"]

@@ -47,7 +47,7 @@ final class DeclaredTypes {
 
     String header(String topic, Schema row) {
         Known known = byTopic.get(topic);
-        if (known == null || known.schema() != row) {
+        if (known == null || !known.schema().equals(row)) {
             StringJoiner header = new StringJoiner(",", "{", "}");
             for (Field field : row.fields()) {
                 Map<String, String> parameters = field.schema().parameters() == null ? Map.of() : field.schema().parameters();

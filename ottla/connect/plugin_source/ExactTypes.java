@@ -81,7 +81,7 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
     @Override
     public void converterFor(RelationalColumn column, ConverterRegistration<SchemaBuilder> registration) {
         int type = column.nativeType();
-        Kind kind = KINDS.getOrDefault(type, Kind.TEXT);
+        Kind kind = kind(type);
         if (EXACT_IN_DEBEZIUM.contains(type) || hasOtherMode(type, kind)) {
             return;
         }
@@ -122,12 +122,20 @@ public final class ExactTypes implements CustomConverter<SchemaBuilder, Relation
                 && 0 < precision && precision <= PRECISION_MAX && 0 <= scale && scale <= precision;
             return isKnown ? "decimal(" + precision + "," + scale + ")" : "decimal";
         }
+        return declared(kind, column.nativeType());
+    }
+
+    static Kind kind(int type) {
+        return KINDS.getOrDefault(type, Kind.TEXT);
+    }
+
+    static String declared(Kind kind, int type) {
         return switch (kind) {
             case SMALLINT, INTEGER, BIGINT -> "bigint";
             case REAL -> "float";
             case BYTES -> "blob";
             case BOOLEAN, DOUBLE, DATE, TIME, TIMESTAMP, TIMESTAMPTZ -> kind.name().toLowerCase(Locale.ROOT);
-            case BOX, TEXT -> DECLARED_ELEMENTS.getOrDefault(column.nativeType(), "text");
+            case BOX, TEXT -> DECLARED_ELEMENTS.getOrDefault(type, "text");
         };
     }
 

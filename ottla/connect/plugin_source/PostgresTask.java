@@ -11,7 +11,6 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.KafkaException;
-import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.RetriableException;
 import org.apache.kafka.connect.source.SourceRecord;
@@ -26,18 +25,18 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     /** On a large catalog, the pause is at least this multiple of the time that a look took. */
     private static final int PAUSE_FACTOR = 50;
 
-    private final Rows rows = new Rows(this::database);
-    private final DeclaredTypes types = new DeclaredTypes();
     private Map<String, String> config;
     private boolean declaresTypes;
     private Database database;
     private Map<String, String> debezium;
     private TableWatch watch;
+    private Descriptions descriptions;
+    private Changes changes;
     private Progress progress;
     private Snapshots snapshots;
     private boolean dropsOwnMessages;
-    private Set<String> copied;
-    private boolean reportsTruncate;
+    private Set<String> read;
+    private boolean hasTopicForDescriptions;
     private long nextLookNs = System.nanoTime();
 
     public PostgresTask() {
@@ -47,39 +46,44 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     @Override
     public void start(Map<String, String> config) {
         this.config = config;
-        reportsTruncate = !config.containsKey("skipped.operations");
         watch = new TableWatch(config, context.offsetStorageReader().offset(TableWatch.PARTITION));
         declaresTypes = DeclaredTypes.apply(config);
+        descriptions = new Descriptions(config, watch);
+        changes = new Changes(this, config, watch, descriptions);
         progress = new Progress(context.offsetStorageReader().offset(Progress.PARTITION));
         Map<String, Object> offset = context.offsetStorageReader().offset(Map.of("server", config.get("topic.prefix")));
-        List<Table> tables;
         try {
-            tables = Selection.of(Table.readAll(database(), config), config).tables();
+            List<Table> tables = watch.select(Table.readAll(database(), config)).tables();
             if (tables.isEmpty()) {
-                throw new ConnectException(String.join("; ", Publication.problems(config, false)));
+                throw new ConnectException(String.join("; ", Publication.problems(config, config)));
             }
+            prepare(tables);
             if (Publication.isManaged(config)) {
-                publish(tables, offset);
+                if (offset != null) {
+                    watch.look(database());  // It notes the tables whose changes have not been logged.
+                }
+                Publication.publish(database(), config, tables);
             }
-            debezium = forDebezium(tables);
-            snapshots = new Snapshots(this, config, tables, watch, progress);
+            watch.look(database());
+            snapshots = new Snapshots(this, config, watch, progress);
             snapshots.start(offset);
         } catch (SQLException error) {
             throw new ConnectException("cannot prepare the database: " + error.getMessage());
-        }
-        copied = tables.stream().map(Table::fullName).collect(Collectors.toSet());
-        if (config.getOrDefault("transforms", "").matches("(.*,)?\\s*row\\s*(,.*)?")
-                && !config.containsKey("transforms.row.delete.tombstone.handling.mode")) {
-            copied.forEach(watch::deletesWithoutTombstones);
         }
         createTopics();
         super.start(debezium);
     }
 
+    private void prepare(List<Table> tables) throws SQLException {
+        debezium = forDebezium(tables);
+        read = tables.stream().map(Table::fullName).collect(Collectors.toSet());
+        watch.reads(read);
+    }
+
     private void createTopics() {
         if (Topics.reroutingSetting(config) == null) {
             try (Topics topics = new Topics(config)) {
-                topics.create(copied);
+                topics.create(read);
             } catch (KafkaException error) {
                 // Kafka Connect retries at a table's first record, and fails the task if it must.
                 LOG.warn("cannot create the topics of {}: {}", config.get("name"), error.getMessage());
@@ -87,16 +91,35 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         }
     }
 
-    private void publish(List<Table> tables, Map<String, Object> offset) throws SQLException {
-        if (offset != null && config.getOrDefault("snapshot.mode", "initial").equals("initial")) {
-            watch.joining(database(), tables.stream().filter(table -> !table.isPublished()).toList());
+    /** Publishes the tables that are new, and restarts Debezium if it does not read them yet. */
+    private void admit(List<Table> tables) throws SQLException {
+        boolean canRestart = SnapshotRequest.commitsEachPoll(config) && !"initial_only".equals(config.get("snapshot.mode"));
+        boolean needsRestart = false;
+        for (Table table : tables) {
+            try {
+                if (!canRestart) {
+                    throw new SQLException("it is newer than the connector (ottla connect restart " + config.get("name") + ")");
+                } else if (Publication.isManaged(config) && !table.isPublished()) {
+                    Publication.add(database(), config, table);
+                }
+                needsRestart |= !read.contains(table.fullName());
+            } catch (SQLException error) {
+                watch.warn(table.fullName(), "is not copied: " + error.getMessage().replaceAll("\\s+", " "));
+            }
         }
-        Publication.publish(database(), config, tables);
+        if (needsRestart) {
+            prepare(watch.known().values().stream().map(Followed::table)
+                .filter(table -> watch.isFlowing(table.fullName()) || tables.contains(table)).toList());
+            debezium.put("snapshot.mode", "no_data");
+            createTopics();
+            replaceInner(new PostgresConnectorTask(), debezium);
+        }
     }
 
     private Map<String, String> forDebezium(List<Table> tables) throws SQLException {
         Map<String, String> settings = new HashMap<>(config);
         settings.keySet().removeAll(Selection.SETTINGS);
+        settings.keySet().removeIf(Mask::changesValues);
         settings.put("table.include.list", Selection.includeList(tables));
         if (Publication.isManaged(config)) {
             settings.put(Publication.MODE, "disabled");
@@ -125,15 +148,20 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
 
     @Override
     public List<SourceRecord> poll() throws InterruptedException {
-        List<SourceRecord> records = new ArrayList<>(snapshots.takesTurn() ? snapshots.step() : pollDebezium());
-        if (System.nanoTime() - nextLookNs >= 0) {
+        boolean wasInitialRunning = snapshots.isInitialRunning();
+        boolean looks = System.nanoTime() - nextLookNs >= 0;
+        if (looks) {
             look();
         }
+        List<SourceRecord> records = new ArrayList<>(snapshots.takesTurn() ? snapshots.step() : pollDebezium());
         // Nobody reads the heartbeats.
         String topic = config.getOrDefault("topic.heartbeat.prefix", "__debezium-heartbeat")
             + "." + config.get("topic.prefix");
-        watch.store(records, topic);
+        boolean hasChanged = watch.store(records, topic);
         progress.store(records, topic);
+        if (hasTopicForDescriptions && (looks || hasChanged || wasInitialRunning != snapshots.isInitialRunning())) {
+            descriptions.write(records, snapshots.isInitialRunning());
+        }
         return records;
     }
 
@@ -159,29 +187,23 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     @Override
     public SourceRecord completed(SourceRecord record) {
         String table = Events.table(record);
-        if (table == null) {
+        if (record.value() == null) {
+            return changes.tombstone(record);
+        } else if (table == null) {
             // Debezium sends heartbeats to partition 0, but a topic with a key index needs that of the key.
             return !config.containsKey("topic.creation.default.key.index") ? record
                 : record.newRecord(record.topic(), null, record.keySchema(), record.key(),
                     record.valueSchema(), record.value(), record.timestamp());
         }
-        Struct event = (Struct) record.value();
-        if ("t".equals(event.get("op"))) {
-            watch.truncated(table);
-            return reportsTruncate ? null : record;
-        }
-        if (declaresTypes && event.get("after") instanceof Struct row) {
-            record.headers().addString(DeclaredTypes.HEADER, types.header(record.topic(), row.schema()));
-        }
         try {
             try {
-                return rows.completed(record, event);
+                return changes.completed(record, table);
             } catch (SQLException onOldConnection) {
                 disconnect();
-                return rows.completed(record, event);
+                return changes.completed(record, table);
             }
         } catch (SQLException error) {
-            throw new ConnectException("cannot read a large value for " + record.topic() + ": " + error.getMessage());
+            throw new ConnectException("cannot complete a change for " + record.topic() + ": " + error.getMessage());
         }
     }
 
@@ -189,12 +211,23 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         long beganNs = System.nanoTime();
         long pauseNs = LOOK_EVERY_NS;
         try {
-            watch.look(database(), copied);
+            watch.look(database());
             pauseNs = Math.max(pauseNs, Math.min(PAUSE_FACTOR * (System.nanoTime() - beganNs), 30 * pauseNs));
+            if (!snapshots.isInitialRunning() && !watch.joining().isEmpty()) {
+                admit(watch.joining());
+            }
         } catch (SQLException error) {
             LOG.warn("cannot check the tables of {}: {}", config.get("name"), error.getMessage());
             watch.failed(error.getMessage());
             disconnect();
+        }
+        if (declaresTypes && !hasTopicForDescriptions) {
+            try (Topics topics = new Topics(config)) {
+                topics.createForDescriptions();
+                hasTopicForDescriptions = true;
+            } catch (KafkaException error) {
+                LOG.warn("cannot create topic {}: {}", Descriptions.TOPIC, error.getMessage());
+            }
         }
         nextLookNs = System.nanoTime() + pauseNs;
     }

@@ -30,6 +30,10 @@ final class Progress extends StoredState {
         return !state.isEmpty();
     }
 
+    boolean isFinished() {
+        return state.containsKey("finished_at_ms");
+    }
+
     void enqueue(String table) {
         state.put(PENDING + table, "");
     }
@@ -63,8 +67,12 @@ final class Progress extends StoredState {
 
     void dequeue(String table) {
         state.remove(PENDING + table);
-        state.put(ROWS_OF_FINISHED, String.valueOf(count(ROWS)));
+        keepRows();
         finishUnlessPending();
+    }
+
+    void keepRows() {
+        state.put(ROWS_OF_FINISHED, String.valueOf(count(ROWS)));
     }
 
     void finishUnlessPending() {

@@ -39,11 +39,11 @@ final class Publication {
         return isUsed ? config.getOrDefault(MODE, "all_tables") : "unused";
     }
 
-    /** Returns every reason why the connector would not work or would harm the database. */
-    static List<String> problems(Map<String, String> config, boolean isNew) {
+    /** Returns every reason why the connector would not work or would harm the database; {@code before} is empty for a new one. */
+    static List<String> problems(Map<String, String> config, Map<String, String> before) {
         List<String> problems = new ArrayList<>();
         try (Database database = new Database(config)) {
-            checkServer(database, config, isNew, problems);
+            checkServer(database, config, before.isEmpty(), problems);
             checkPublication(database, config, problems);
             Selection selection = Selection.of(Table.readAll(database, config), config);
             problems.addAll(selection.missing());
@@ -52,6 +52,9 @@ final class Publication {
                 problems.add("to leave a table out, name it with --exclude-table, or the others with --table");
             } else if (selection.tables().isEmpty() && selection.missing().isEmpty()) {
                 problems.add("the database has no tables to copy");
+            }
+            if (problems.isEmpty()) {
+                problems.addAll(Masks.problems(database, config, before, selection.tables()));
             }
             if (mode(config).equals("disabled")) {
                 Set<String> published = published(database, config);
@@ -166,6 +169,10 @@ final class Publication {
         }
         statements.add("ALTER PUBLICATION " + publication + " SET TABLE " + list);
         database.run(String.join("; ", statements));
+    }
+
+    static void add(Database database, Map<String, String> config, Table table) throws SQLException {
+        database.run("ALTER PUBLICATION " + Database.identifier(name(config)) + " ADD TABLE ONLY " + table.quoted());
     }
 
     static void withdraw(Database database, Map<String, String> config, Table table) throws SQLException {

@@ -80,7 +80,8 @@ public final class Routes implements ConnectRestExtension {
         @PUT
         @Path("check")
         public Map<String, List<String>> check(@PathParam("name") String name, Map<String, String> config) {
-            return findings(Publication.problems(resolved(name, config), !cluster.connectors().contains(name)));
+            return findings(Publication.problems(resolved(name, config),
+                cluster.connectors().contains(name) ? cluster.connectorConfig(name) : Map.of()));
         }
 
         /** Returns why the snapshot that these settings request cannot be taken. */

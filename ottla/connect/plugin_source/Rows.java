@@ -2,25 +2,26 @@ package ottla.connect;
 
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import org.apache.kafka.connect.data.Field;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.SchemaAndValue;
 import org.apache.kafka.connect.data.SchemaBuilder;
 import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.header.Header;
 import org.apache.kafka.connect.source.SourceRecord;
 import ottla.connect.Values.Kind;
 
 /**
- * Completes the rows of Debezium's change events.
+ * Completes and masks the rows of Debezium's change events.
  *
- * <p>PostgreSQL does not log a large value (TOAST) that an update leaves unchanged, so it is read
- * from the table. If the row is gone by then, the field is left out; the row's deletion follows.
+ * <p>PostgreSQL does not log a large value (TOAST) that an update leaves unchanged, or a generated
+ * column, so it is read from the table. If the row is gone by then, the field is left out; the row's deletion follows.
  */
 final class Rows {
     interface Connector {
@@ -29,8 +30,12 @@ final class Rows {
 
     /** A commit is in the log before others can see it; with a synchronous standby, long before. */
     private static final long VISIBLE_WITHIN_MS = 60_000;
-    /** PostgreSQL's codes for a table and for a column that do not exist. */
-    private static final Set<String> DROPPED = Set.of("42P01", "42703");
+
+    /** A row after a change, or null after a deletion, with the fields whose values could not be read. */
+    record Row(Struct after, List<String> leftOut, boolean wasRead) {}
+
+    /** {@code schema} is that of the record's row, with arrays still as text. */
+    record Written(SourceRecord record, Schema schema) {}
 
     private final Connector connector;
     private Object visibleTransaction;
@@ -39,38 +44,80 @@ final class Rows {
         this.connector = connector;
     }
 
-    /** Returns the record with its arrays and large values, or null if it must be skipped. */
-    SourceRecord completed(SourceRecord record, Struct event) throws SQLException {
+    /** Returns the row with its large values and those of these columns that are generated, or null if it is skipped. */
+    Row read(SourceRecord record, List<Column> columns) throws SQLException {
+        Struct event = (Struct) record.value();
         Struct after = event.getStruct("after");
-        List<Field> unavailable = after == null ? List.of() : after.schema().fields().stream()
+        if (after == null || "r".equals(event.get("op"))) {
+            return new Row(after, List.of(), false);
+        }
+        List<Field> large = after.schema().fields().stream()
             .filter(field -> ExactTypes.UNAVAILABLE.equals(after.getWithoutDefault(field.name()))).toList();
-        if (!unavailable.isEmpty() && !"r".equals(event.get("op")) && record.key() instanceof Struct key) {
-            if (read(event.getStruct("source"), key, after, unavailable)) {
-                unavailable = List.of();
-            } else if ("c".equals(event.get("op"))) {
-                return null;  // A row got this key and has lost it again; half a row is of no use.
-            }
-        } else {
-            unavailable = List.of();
+        List<Column> generated = columns.stream()
+            .filter(column -> column.isGenerated() && after.schema().field(column.name()) == null).toList();
+        if (large.isEmpty() && generated.isEmpty()) {
+            return new Row(after, List.of(), false);
         }
-        if (unavailable.isEmpty()
-                && event.schema().field("after").schema().fields().stream().noneMatch(Rows::isArray)) {
-            return record;
+        List<String> wanted = new ArrayList<>(large.stream().map(field -> Database.identifier(field.name())).toList());
+        generated.forEach(column -> wanted.add(GeneratedColumns.expression(column)));
+        String[] texts = record.key() instanceof Struct key ? select(event.getStruct("source"), key, wanted) : null;
+        if (texts == null) {
+            // If a row got this key and has lost it again, half a row is of no use.
+            return "c".equals(event.get("op")) && !large.isEmpty() ? null
+                : new Row(after, large.stream().map(Field::name).toList(), false);
         }
-        Map<String, SchemaAndValue> rows = new HashMap<>();
-        rows.put("before", withArrays(event.schema().field("before").schema(), event.getStruct("before"), List.of()));
-        rows.put("after", withArrays(event.schema().field("after").schema(), after, unavailable));
-        Struct value = rebuilt(event.schema(), event, rows);
-        SchemaAndValue key = record.key() instanceof Struct fields
-            ? withArrays(record.keySchema(), fields, List.of())
-            : new SchemaAndValue(record.keySchema(), record.key());
-        return record.newRecord(record.topic(), record.kafkaPartition(), key.schema(), key.value(),
-            value.schema(), value, record.timestamp());
+        for (int index = 0; index < large.size(); index++) {
+            Field field = large.get(index);
+            after.put(field, texts[index] == null || isArray(field) ? texts[index] : Values.scalar(kind(field), texts[index], 0));
+        }
+        return new Row(generated.isEmpty() ? after : GeneratedColumns.added(
+            after, columns, generated, Arrays.copyOfRange(texts, large.size(), texts.length)), List.of(), true);
     }
 
-    private boolean read(Struct source, Struct key, Struct row, List<Field> fields) throws SQLException {
-        Database database = connector.database();
-        awaitVisible(database, source.get("txId"));
+    /** Returns the record with this row, with its masks, and with arrays as lists. */
+    static Written written(SourceRecord record, Row row, Map<String, Mask> masks) {
+        Struct event = (Struct) record.value();
+        Schema logged = event.schema().field("after").schema();
+        Schema schema = row.after == null ? logged : row.after.schema();
+        if (masks.isEmpty() && row.leftOut.isEmpty() && row.after == event.get("after")
+                && schema.fields().stream().noneMatch(Rows::isArray)) {
+            return new Written(record, schema);
+        }
+        SchemaAndValue after = masked(schema, row.after, masks);
+        Map<String, SchemaAndValue> rows = new HashMap<>();
+        rows.put("before", withArrays(masked(logged, event.getStruct("before"), masks), List.of()));
+        rows.put("after", withArrays(after, row.leftOut));
+        Struct value = rebuilt(event.schema(), event, rows);
+        SchemaAndValue key = record.key() instanceof Struct fields
+            ? withArrays(masked(record.keySchema(), fields, masks), List.of())
+            : new SchemaAndValue(record.keySchema(), record.key());
+        SourceRecord result = record.newRecord(record.topic(), record.kafkaPartition(), key.schema(), key.value(),
+            value.schema(), value, record.timestamp());
+        // When a row's key changes, each of its two records has the other's key in a header.
+        result.headers().apply(header -> header.value() instanceof Struct other
+            ? masked(other, header, masks) : header);
+        return new Written(result, after.schema());
+    }
+
+    private static Header masked(Struct key, Header header, Map<String, Mask> masks) {
+        SchemaAndValue masked = masked(key.schema(), key, masks);
+        return header.with(masked.schema(), masked.value());
+    }
+
+    private static SchemaAndValue masked(Schema schema, Struct row, Map<String, Mask> masks) {
+        Map<String, SchemaAndValue> changes = new HashMap<>();
+        masks.forEach((name, mask) -> {
+            if (schema.field(name) != null) {
+                changes.put(name, mask.kind() == Mask.Kind.EXCLUDE ? null : new SchemaAndValue(
+                    Schema.OPTIONAL_STRING_SCHEMA, row == null ? null : mask.apply(row.getWithoutDefault(name))));
+            }
+        });
+        return changed(schema, row, changes);
+    }
+
+    /** Returns the text of these expressions for the row with this key, or null if it is gone. */
+    private String[] select(Struct source, Struct key, List<String> expressions) throws SQLException {
+        awaitVisible(source);
         List<String> conditions = new ArrayList<>();
         List<String> parameters = new ArrayList<>();
         for (Field field : key.schema().fields()) {
@@ -81,25 +128,15 @@ final class Rows {
         }
         String from = " FROM " + Database.identifier(source.getString("schema")) + "."
             + Database.identifier(source.getString("table")) + " WHERE " + String.join(" AND ", conditions);
-        List<String> columns = fields.stream().map(field -> Database.identifier(field.name())).toList();
-        List<String[]> found;
-        try {
-            found = database.rows("SELECT " + String.join(", ", columns) + from, parameters.toArray(String[]::new));
-        } catch (SQLException error) {
-            if (error.getSQLState() != null && DROPPED.contains(error.getSQLState())) {
-                return false;  // TableWatch reports the change.
-            }
-            throw error;
-        }
-        for (int index = 0; !found.isEmpty() && index < fields.size(); index++) {
-            Field field = fields.get(index);
-            String text = found.get(0)[index];
-            row.put(field, text == null || isArray(field) ? text : Values.scalar(kind(field), text, 0));
-        }
-        return !found.isEmpty();
+        List<String[]> found = connector.database()
+            .rows("SELECT " + String.join(", ", expressions) + from, parameters.toArray(String[]::new));
+        return found.isEmpty() ? null : found.get(0);
     }
 
-    private void awaitVisible(Database database, Object transaction) throws SQLException {
+    /** Waits until queries see the transaction of a change. */
+    void awaitVisible(Struct source) throws SQLException {
+        Database database = connector.database();
+        Object transaction = source.get("txId");
         if (!(transaction instanceof Long id) || transaction.equals(visibleTransaction)) {
             return;
         }
@@ -114,16 +151,25 @@ final class Rows {
         visibleTransaction = transaction;
     }
 
-    private static SchemaAndValue withArrays(Schema schema, Struct row, List<Field> leftOut) {
+    private static SchemaAndValue withArrays(SchemaAndValue given, List<String> leftOut) {
+        Schema schema = given.schema();
+        Struct row = (Struct) given.value();
         Map<String, SchemaAndValue> changes = new HashMap<>();
         for (Field field : schema.fields()) {
-            if (leftOut.contains(field)) {
+            if (leftOut.contains(field.name())) {
                 changes.put(field.name(), null);
             } else if (isArray(field)) {
                 String text = row == null ? null : (String) row.getWithoutDefault(field.name());
                 int digits = Integer.parseInt(field.schema().parameters().get(ExactTypes.DIGITS));
                 changes.put(field.name(), Values.array(kind(field), text, digits));
             }
+        }
+        return changed(schema, row, changes);
+    }
+
+    private static SchemaAndValue changed(Schema schema, Struct row, Map<String, SchemaAndValue> changes) {
+        if (changes.isEmpty()) {
+            return new SchemaAndValue(schema, row);
         }
         Struct result = rebuilt(schema, row, changes);
         return new SchemaAndValue(result.schema(), row == null ? null : result);

@@ -27,7 +27,7 @@ import java.util.stream.Collectors;
 record Selection(List<Table> tables, Map<Table, String> rejected, List<String> missing) {
     static final List<String> SETTINGS = List.of(
         "table.include.list", "table.exclude.list", "schema.include.list", "schema.exclude.list");
-    private static final String EXCLUDED = "ottla.excluded.tables";
+    static final String EXCLUDED = "ottla.excluded.tables";
 
     static Selection of(List<Table> all, Map<String, String> config) {
         List<String> missing = new ArrayList<>();

@@ -11,27 +11,19 @@ import java.util.TreeSet;
 /**
  * The tables that a user wants copied again, and what prevents that.
  *
- * <p>A request is part of the connector's settings. So it reaches the task at any worker, and
- * restarts it, which publishes the tables that were created since its last start.
+ * <p>A request is part of the connector's settings. So it reaches the task at any worker.
  */
 record SnapshotRequest(Set<String> tables, List<String> problems) {
     static final String ID = "ottla.snapshot.request";
-    /** Names or regular expressions; without any, and without dropped tables, all tables. */
+    /** Names or regular expressions; without any, all tables. */
     private static final String TABLES = "ottla.snapshot.tables";
-    /** The names of tables that were copied once. If they no longer exist, all their keys are deleted. */
-    private static final String DROPPED = "ottla.snapshot.dropped.tables";
 
     static SnapshotRequest of(Database database, Map<String, String> config) throws SQLException {
         List<Table> all = Table.readAll(database, config);
         Selection selection = Selection.of(all, config);
         SnapshotRequest request = new SnapshotRequest(new TreeSet<>(), new ArrayList<>(obstacles(config)));
         List<String> entries = new ArrayList<>(Selection.entries(config, TABLES));
-        for (String name : Selection.entries(config, DROPPED)) {
-            boolean isTopicInUse = all.stream()
-                .anyMatch(table -> Topics.legalName(table.fullName()).equals(Topics.legalName(name)));
-            (isTopicInUse ? entries : request.tables).add(name);
-        }
-        if (entries.isEmpty() && request.tables.isEmpty()) {
+        if (entries.isEmpty()) {
             selection.tables().forEach(table -> entries.add(table.fullName()));
         }
         Map<Table, String> unfit = unfit(database, config, selection);
@@ -88,10 +80,14 @@ record SnapshotRequest(Set<String> tables, List<String> problems) {
         if ("initial_only".equals(config.get("snapshot.mode"))) {
             obstacles.add("with snapshot.mode=initial_only, the connector has ended");
         }
-        if (!"enabled".equalsIgnoreCase(WorkerSettings.get().get("exactly.once.source.support"))
-                || !"poll".equalsIgnoreCase(config.getOrDefault("transaction.boundary", "poll"))) {
+        if (!commitsEachPoll(config)) {
             obstacles.add("a snapshot needs exactly.once.source.support=enabled and transaction.boundary=poll");
         }
         return obstacles;
+    }
+
+    static boolean commitsEachPoll(Map<String, String> config) {
+        return "enabled".equalsIgnoreCase(WorkerSettings.get().get("exactly.once.source.support"))
+            && "poll".equalsIgnoreCase(config.getOrDefault("transaction.boundary", "poll"));
     }
 }

@@ -2,8 +2,11 @@ package ottla.connect;
 
 import java.io.IOException;
 import java.sql.SQLException;
+import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.KafkaException;
@@ -12,43 +15,45 @@ import org.apache.kafka.common.utils.Timer;
 import org.apache.kafka.connect.source.SourceRecord;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import ottla.connect.TableWatch.Cause;
 
 /**
- * Follows Debezium's initial snapshot, and runs the requested ones table by table.
+ * Follows Debezium's initial snapshot, and then copies each table again whose topic is stale.
  *
- * <p>A requested snapshot takes turns with the log on the task's thread. Its failures never stop
- * the task. After a restart, it continues with the first row of its current table.
+ * <p>Such a snapshot takes turns with the log on the task's thread. Its failures never stop the task
+ * or the other tables. After a restart, it continues with the first row of its current table.
  */
 final class Snapshots implements AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(Snapshots.class);
     /** Debezium waits half a second for changes, so an idle log does not get every other turn. */
     private static final long LOG_TURN_EVERY_MS = 1_500;
     private static final int RECORDS_OF_BUSY_LOG = 500;
-    /** Each attempt may write the whole table. The pauses add up to a restart of a server. */
-    private static final int ATTEMPTS_MAX = 4;
-    private static final long RETRY_MS = 10_000;
+    /** The pauses between these attempts double, and add up to a restart of a server. */
+    private static final int QUICK_ATTEMPTS = 6;
+    private static final long RETRY_MIN_MS = 2_000;
+    /** Each attempt may write the whole table. */
+    private static final long RETRY_MAX_MS = 300_000;
+
+    private record Retry(int failures, long atMs) {}
 
     private final TableSnapshot.Task task;
     private final Map<String, String> config;
-    private final List<Table> tables;
-    private final Set<String> names;
     private final TableWatch watch;
     private final Progress progress;
     private final Timer logTurn = Time.SYSTEM.timer(0);
-    private final Timer retry = Time.SYSTEM.timer(0);
+    private final Map<String, Retry> retries = new HashMap<>();
     private boolean isInitialRunning;
     private boolean hadLastTurn;
+    private String name;
+    private String latest = "";
     private TableSnapshot current;
-    private int failures;
     private long deletedBefore;
 
-    Snapshots(TableSnapshot.Task task, Map<String, String> config, List<Table> tables, TableWatch watch, Progress progress) {
+    Snapshots(TableSnapshot.Task task, Map<String, String> config, TableWatch watch, Progress progress) {
         this.task = task;
         this.config = config;
-        this.tables = tables;
         this.watch = watch;
         this.progress = progress;
-        names = tables.stream().map(Table::fullName).collect(Collectors.toSet());
     }
 
     /** {@code offset} is Debezium's, or null at the first start. */
@@ -56,48 +61,63 @@ final class Snapshots implements AutoCloseable {
         String mode = config.getOrDefault("snapshot.mode", "initial");
         isInitialRunning = mode.equals("always") || Set.of("initial", "initial_only", "when_needed").contains(mode)
             && (offset == null || Events.isInSnapshot(offset));
+        progress.pending().stream().filter(watch.known()::containsKey).forEach(table -> watch.stale(table, Cause.ROWS));
         if (config.containsKey(SnapshotRequest.ID) && progress.accept(config.get(SnapshotRequest.ID))) {
-            enqueue(SnapshotRequest.of(task.database(), config));
+            SnapshotRequest request = SnapshotRequest.of(task.database(), config);
+            if (request.problems().isEmpty()) {
+                request.tables().forEach(table -> watch.stale(table, Cause.ROWS));
+            }
+            progress.begin(false, estimatedRows(watch.staleTables()));
+            request.problems().forEach(progress::fail);
         }
         if (isInitialRunning) {
-            progress.begin(true, Table.estimatedRows(task.database(), tables));
-            warnOfOlderRecords();
-        } else if (offset == null) {
-            progress.begin(true, 0);
-            progress.finishUnlessPending();
-        } else if (progress.isBegun()) {
-            progress.finishUnlessPending();  // The last task may have ended right after the last row.
+            progress.begin(true, estimatedRows(watch.known().keySet()));
+            findOlderRecords();
+        } else {
+            if (offset == null) {
+                progress.begin(true, 0);
+            }
+            if (progress.isBegun()) {
+                enqueueStale();
+                progress.finishUnlessPending();  // The last task may have ended right after the last row.
+            }
         }
     }
 
-    private void enqueue(SnapshotRequest request) throws SQLException {
-        if (request.problems().isEmpty()) {
-            request.tables().forEach(progress::enqueue);
+    boolean isInitialRunning() {
+        return isInitialRunning;
+    }
+
+    private long estimatedRows(Collection<String> names) {
+        try {
+            return Table.estimatedRows(task.database(),
+                names.stream().map(watch.known()::get).filter(Objects::nonNull).map(Followed::table).toList());
+        } catch (SQLException unavailable) {
+            return 0;  // The snapshot itself reports the error.
         }
-        Set<String> pending = Set.copyOf(progress.pending());
-        progress.begin(false, Table.estimatedRows(
-            task.database(), tables.stream().filter(table -> pending.contains(table.fullName())).toList()));
-        request.problems().forEach(progress::fail);
     }
 
     /** Debezium restarts itself after a transient error, and an initial snapshot with it. */
     void debeziumRestarts() {
         if (isInitialRunning && progress.count(Progress.ROWS) > 0) {
             progress.rewind();
-            warnOfOlderRecords();
+            findOlderRecords();
         }
     }
 
-    private void warnOfOlderRecords() {
+    /** An interrupted snapshot or an earlier connector may have left rows that have been deleted since. */
+    private void findOlderRecords() {
         if (Topics.reroutingSetting(config) != null) {
             return;
         }
+        Set<String> names = watch.known().keySet();
         try (Topics topics = new Topics(config)) {
             Set<String> used = topics.endOffsets(names).entrySet().stream().filter(end -> end.getValue() > 0)
                 .map(end -> end.getKey().topic()).collect(Collectors.toSet());
-            names.stream().filter(name -> used.contains(topics.of(name))).forEach(watch::copiedOverOlderRecords);
+            names.stream().filter(table -> used.contains(topics.of(table))).forEach(table -> watch.altered(table, Cause.NEW));
         } catch (KafkaException error) {
             LOG.warn("cannot check the topics of {} for older records: {}", config.get("name"), error.getMessage());
+            names.forEach(table -> watch.altered(table, Cause.NEW));
         }
     }
 
@@ -114,6 +134,8 @@ final class Snapshots implements AutoCloseable {
             }
             if (records.stream().anyMatch(Events::followsSnapshot)) {
                 isInitialRunning = false;
+                progress.keepRows();
+                enqueueStale();
                 progress.finishUnlessPending();
             }
         }
@@ -121,70 +143,84 @@ final class Snapshots implements AutoCloseable {
 
     /** Decides whether the task's next poll is a {@link #step}, or Debezium's. */
     boolean takesTurn() {
-        retry.update();
         logTurn.update();
-        hadLastTurn = current == null
-            ? !isInitialRunning && retry.isExpired() && !progress.pending().isEmpty()
-            : !hadLastTurn || current.holdsBackChanges() || !current.isWaiting() && logTurn.notExpired();
+        if (current != null && current.isOutdated()) {
+            close();
+        }
+        if (current == null) {
+            name = isInitialRunning ? null : next();
+            hadLastTurn = name != null && !hadLastTurn;
+        } else {
+            hadLastTurn = !hadLastTurn || current.holdsBackChanges() || !current.isWaiting() && logTurn.notExpired();
+        }
         return hadLastTurn;
     }
 
+    /** Returns the table to copy now, or null. The tables take turns, because one may always be stale again. */
+    private String next() {
+        enqueueStale();
+        progress.pending().stream().filter(table -> !watch.isStale(table) || !watch.canCopy(table)).forEach(this::leave);
+        List<String> due = progress.pending().stream().filter(this::isDue).toList();
+        return due.stream().filter(table -> table.compareTo(latest) > 0).findFirst().orElse(due.isEmpty() ? null : due.get(0));
+    }
+
+    private boolean isDue(String table) {
+        return !retries.containsKey(table) || retries.get(table).atMs <= Time.SYSTEM.hiResClockMs();
+    }
+
+    private void enqueueStale() {
+        List<String> due = watch.staleTables().stream().filter(watch::canCopy).filter(this::isDue).toList();
+        if (!due.isEmpty() && (progress.isFinished() || !progress.isBegun())) {
+            progress.begin(false, estimatedRows(due));
+        }
+        due.forEach(progress::enqueue);
+    }
+
     List<SourceRecord> step() throws InterruptedException {
-        String name = progress.pending().get(0);
         try {
-            if (current == null) {
-                current = begin(name);
+            if (current == null && !begin()) {
+                return List.of();
             }
             List<SourceRecord> rows = current.step().stream().map(progress::carriedBy).toList();
             progress.at(name, current.phase().text);
-            if (current.isDone()) {
-                ended(name);
+            if (current.isDone() && !current.isOutdated()) {
+                watch.snapshotEnded(name, progress.count(Progress.DELETED) > deletedBefore);
+                retries.remove(name);
+                close();
+                if (!watch.isStale(name)) {
+                    leave(name);
+                }
             }
             return rows;
         } catch (SQLException | IOException | RuntimeException error) {
-            failed(name, error);
+            failed(error);
             return List.of();
         }
     }
 
-    private TableSnapshot begin(String name) throws SQLException {
+    private boolean begin() throws SQLException {
+        latest = name;
         progress.rewind();
         deletedBefore = progress.count(Progress.DELETED);
-        watch.look(task.database(), names);
-        Table table = Table.readAll(task.database(), config).stream()
-            .filter(each -> each.fullName().equals(name)).findFirst().orElse(null);
-        // The table and the settings may have changed since the request.
-        List<String> obstacles = SnapshotRequest.obstacles(config);
-        if (table == null ? names.contains(name) : !names.contains(name) || table.problem() != null) {
-            obstacles.add("the connector no longer copies it");
+        watch.look(task.database());
+        if (watch.canCopy(name)) {
+            current = new TableSnapshot(task, name, watch.isDropped(name) ? null : watch.known().get(name).table(), watch, progress);
         }
-        if (!obstacles.isEmpty()) {
-            throw new SQLException(String.join("; ", obstacles));
-        }
-        return new TableSnapshot(task, name, table, watch, progress);
+        return current != null;
     }
 
-    private void ended(String name) {
-        // To a sink, a row's old key may identify the same row as its new one; so rows must come last.
-        boolean isRepeated = watch.mayHaveNewKeys(name) && progress.count(Progress.DELETED) > deletedBefore;
-        watch.snapshotEnded(name);
-        if (isRepeated) {
-            close();
-        } else {
-            leave(name);
-        }
-    }
-
-    private void failed(String name, Throwable error) {
-        LOG.warn("the snapshot of table {} failed", name, error);
+    private void failed(Throwable error) {
+        LOG.warn("the snapshot of table {} failed: {}", name, error.toString());
         while (error.getCause() != null && error.getCause().getMessage() != null) {
             error = error.getCause();
         }
         String reason = String.valueOf(error.getMessage()).replaceAll("\\s+", " ");
         close();
-        if (++failures < ATTEMPTS_MAX) {
+        int failures = 1 + (retries.containsKey(name) ? retries.get(name).failures : 0);
+        long pauseMs = failures < QUICK_ATTEMPTS ? RETRY_MIN_MS << failures - 1 : RETRY_MAX_MS;
+        retries.put(name, new Retry(failures, Time.SYSTEM.hiResClockMs() + pauseMs));
+        if (failures < QUICK_ATTEMPTS) {
             progress.at(name, "retrying after an error (" + reason + ")");
-            retry.updateAndReset(failures * RETRY_MS);
         } else {
             progress.fail("cannot copy table " + name + ": " + reason);
             watch.snapshotFailed(name, reason);
@@ -192,10 +228,9 @@ final class Snapshots implements AutoCloseable {
         }
     }
 
-    private void leave(String name) {
-        close();
-        failures = 0;
-        progress.dequeue(name);
+    private void leave(String table) {
+        enqueueStale();  // Or the progress would be finished for a moment.
+        progress.dequeue(table);
     }
 
     @Override

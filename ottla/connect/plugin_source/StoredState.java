@@ -11,7 +11,7 @@ import org.apache.kafka.connect.source.SourceRecord;
  * restarts, every worker can show it, and it is deleted with the connector.
  */
 abstract class StoredState {
-    protected final Map<String, String> state = new TreeMap<>();
+    protected final TreeMap<String, String> state = new TreeMap<>();
     private final Map<String, String> partition;
     private Map<String, String> stored;
 
@@ -27,13 +27,15 @@ abstract class StoredState {
         return record.sourcePartition() != null && record.sourcePartition().containsKey("ottla");
     }
 
-    /** Appends a record if the state has changed: offsets are stored only with one. */
-    void store(List<SourceRecord> records, String topic) {
-        if (!state.equals(stored)) {
+    /** Appends a record if the state has changed, and returns whether it has: offsets are stored only with one. */
+    boolean store(List<SourceRecord> records, String topic) {
+        boolean hasChanged = !state.equals(stored);
+        if (hasChanged) {
             stored = Map.copyOf(state);
             records.add(new SourceRecord(partition, stored, topic,
                 Schema.STRING_SCHEMA, partition.get("ottla"), Schema.STRING_SCHEMA, "changed"));
         }
+        return hasChanged;
     }
 
     /** Returns the record with this state in place of its own offset. */

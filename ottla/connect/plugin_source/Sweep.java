@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.stream.Collectors;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
@@ -46,8 +47,8 @@ final class Sweep implements AutoCloseable {
         this.table = table;
     }
 
-    /** Fences the sweep of an earlier task, and notes where the topic ends. */
-    void mark() {
+    /** Fences the sweep of an earlier task, and notes where the topic ends. Returns that by partition. */
+    Map<Integer, Long> mark() {
         Map<String, Object> settings = WorkerSettings.connection("producer", config);
         settings.put("transactional.id", WorkerSettings.get().get("group.id") + "-" + config.get("name") + "-snapshot");
         settings.put("transaction.timeout.ms", Topics.TIMEOUT_MS);
@@ -56,6 +57,7 @@ final class Sweep implements AutoCloseable {
         producer.initTransactions();
         topics = new Topics(config);
         marks = topics.endOffsets(List.of(table));
+        return marks.entrySet().stream().collect(Collectors.toMap(each -> each.getKey().partition(), Map.Entry::getValue));
     }
 
     boolean isDone() {

@@ -12,19 +12,15 @@ import java.util.stream.Collectors;
  * @param root the partitioned table that this is a partition of; null if it is not a partition
  * @param breaksWrites whether PostgreSQL rejects UPDATE and DELETE once the table is published
  * @param problem why the table cannot be copied, with the remedy; null if it can
- * @param shape what the records in its topic depend on
+ * @param addKey the statement that gives it a primary key
+ * @param attached the partitions that were tables of their own
  */
 record Table(String schema, String name, boolean isTable, String root, boolean isPublished,
-             boolean breaksWrites, String problem, String generatedColumns, Shape shape) {
+             boolean breaksWrites, String problem, String addKey, String attached, Shape shape) {
 
-    /**
-     * @param columns number, name and type of each column
-     * @param filled the columns that have a value in existing rows when they are added
-     * @param partitions id and file of each partition; TRUNCATE gives a partition a new file
-     * @param attached the partitions that were tables of their own and hold data
-     */
-    record Shape(String id, String key, String columns, String filled, String partitions,
-                 String attached) {}
+    private static final String DEFINITION = """
+        SELECT left(md5(string_agg(attrelid || ' ' || xmin, ' ' ORDER BY attnum)), 8) FROM pg_attribute
+        WHERE attrelid = %s AND attnum > 0""";
 
     private static final String CATALOG = """
         WITH RECURSIVE tree(root, member) AS (
@@ -54,6 +50,15 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
           SELECT member, min(nspname || '.' || relname) AS name FROM tree
           JOIN pg_class r ON r.oid = root AND NOT r.relispartition AND root <> member
           JOIN pg_namespace n ON n.oid = r.relnamespace GROUP BY member
+        ), labels(type, label) AS (
+          SELECT enumtypid, string_agg(left(md5(oid || enumlabel::text), 6), ' ' ORDER BY oid) FROM pg_enum GROUP BY 1
+          UNION ALL
+          SELECT reltype, left(md5(string_agg(attnum || ' ' || atttypid, ' ' ORDER BY attnum)), 6)
+          FROM pg_class JOIN pg_attribute ON attrelid = pg_class.oid WHERE relkind = 'c' GROUP BY 1
+        ), used AS (
+          SELECT attrelid, string_agg(DISTINCT label, ' ') AS labels FROM labels
+          JOIN pg_type t ON type = CASE WHEN typtype = 'd' THEN typbasetype WHEN typelem <> 0 THEN typelem ELSE t.oid END
+          JOIN pg_attribute ON atttypid = t.oid GROUP BY 1
         )
         SELECT n.nspname, c.relname, c.relkind, roots.name,
           EXISTS (SELECT FROM pg_publication p WHERE pubname = ? AND (puballtables OR EXISTS (
@@ -66,16 +71,22 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
           pg_has_role(c.relowner, 'USAGE'),
           has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'),
           row_security_active(c.oid),
-          a.twins, a.generated, c.oid, a.columns, a.filled, files, attached
+          a.twins, c.oid, a.columns, files, attached,
+          c.relfilenode || ' ' || (SELECT xmin FROM pg_type WHERE oid = c.reltype), used.labels, (%s),
+          format('ALTER TABLE %%I.%%I ADD COLUMN %%s bigserial, ADD PRIMARY KEY (%%3$s%%s)%%s',
+            n.nspname, c.relname, CASE WHEN a.has_id THEN 'ottla_row_id' ELSE 'id' END,
+            (SELECT string_agg(DISTINCT ', ' || quote_ident(attname), '') FROM pg_partitioned_table
+              JOIN pg_attribute ON attrelid = partrelid AND attnum = ANY (partattrs)
+              WHERE c.relkind = 'p' AND partrelid IN (SELECT member FROM tree WHERE tree.root = c.oid)),
+            CASE WHEN c.relreplident IN ('n', 'i') THEN ', REPLICA IDENTITY DEFAULT' END)
         FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-        LEFT JOIN members ON members.root = c.oid LEFT JOIN roots ON roots.member = c.oid,
+        LEFT JOIN members ON members.root = c.oid LEFT JOIN roots ON roots.member = c.oid
+        LEFT JOIN used ON used.attrelid = c.oid,
         LATERAL (
           SELECT count(*) > count(DISTINCT lower(attname)) AS twins,
-            string_agg(attname, ', ') FILTER (WHERE generated) AS generated,
-            string_agg(entry, ' ') AS columns,
-            string_agg(entry, ' ') FILTER (WHERE is_filled) AS filled
+            bool_or(lower(attname) = 'id') AS has_id, string_agg(entry, ' ') AS columns
           FROM (
-            SELECT attname, %s AS generated, atthasdef OR attnotnull OR %s AS is_filled,
+            SELECT attname,
               attnum || ':' || left(md5(attname || ' ' || atttypid || ' ' ||
                 CASE WHEN atttypid = 'varchar'::regtype THEN 0 ELSE atttypmod END), 6) AS entry
             FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped
@@ -88,17 +99,25 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
 
     static List<Table> readAll(Database database, Map<String, String> config) throws SQLException {
         int version = database.version();
-        String sql = CATALOG.formatted(
-            version >= 12 ? "attgenerated <> ''" : "false", version >= 11 ? "atthasmissing" : "false");
+        String sql = CATALOG.formatted(DEFINITION.formatted("c.oid"));
         List<Table> tables = new ArrayList<>();
         for (String[] row : database.rows(sql, Publication.name(config))) {
             tables.add(new Table(
                 row[0], row[1], "rp".contains(row[2]), row[3], isSet(row[4]), isSet(row[5]),
-                problem(row, config, version), row[15],
-                new Shape(row[16], text(row[8]), text(row[17]), text(row[18]), text(row[19]),
-                    text(row[20]))));
+                problem(row, config, version), row[22], text(row[18]),
+                new Shape(row[15], text(row[8]), text(row[16]), text(row[17]), text(row[19]), text(row[20]),
+                    text(row[21]), "")));
         }
         return tables;
+    }
+
+    /** Returns the {@link Shape#definition} of the table that has this table's name now. */
+    static String definition(Database database, Table table) throws SQLException {
+        return text(database.value(DEFINITION.formatted("to_regclass(?)"), table.quoted()));
+    }
+
+    static boolean isCompacted(Map<String, String> config) {
+        return config.getOrDefault("topic.creation.default.cleanup.policy", "").contains("compact");
     }
 
     /** Returns the ids of tables and their partitions, as the text of an array. */
@@ -114,15 +133,14 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
     }
 
     private static String problem(String[] row, Map<String, String> config, int version) {
-        boolean needsKey = !config.containsKey("message.key.columns")
-            && config.getOrDefault("topic.creation.default.cleanup.policy", "").contains("compact");
+        boolean needsKey = !config.containsKey("message.key.columns") && isCompacted(config);
         boolean setsIdentity = config.containsKey("replica.identity.autoset.values");
         if (!"rp".contains(row[2])) {
             return "is a view or a foreign table, whose changes PostgreSQL does not log";
         } else if (isSet(row[7])) {
             return "is unlogged, or has an unlogged or foreign partition (ALTER TABLE ... SET LOGGED)";
         } else if (row[8] == null && (needsKey || isSet(row[5]) && !setsIdentity)) {
-            return "has no primary key (ALTER TABLE ... ADD PRIMARY KEY)";
+            return "has no primary key (" + row[22] + ")";
         } else if (isSet(row[9]) && (needsKey || isSet(row[5]))) {
             return "has a deferrable primary key, which does not identify rows in PostgreSQL's log";
         } else if (isSet(row[5]) && !setsIdentity || isSet(row[6]) && needsKey) {

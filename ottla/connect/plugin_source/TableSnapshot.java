@@ -56,6 +56,7 @@ final class TableSnapshot implements AutoCloseable {
     private final TableWatch watch;
     private final Progress progress;
     private final Sweep sweep;
+    private final long version;
     private final Set<List<Object>> changed = new HashSet<>();
     private Phase phase = Phase.CATCHING_UP;
     private long position;
@@ -73,7 +74,7 @@ final class TableSnapshot implements AutoCloseable {
         this.watch = watch;
         this.progress = progress;
         sweep = new Sweep(task.debeziumSettings(), name);
-        watch.snapshotBegins();
+        version = watch.version(name);
         awaitedPosition = endOfLog();
     }
 
@@ -83,6 +84,11 @@ final class TableSnapshot implements AutoCloseable {
 
     boolean isDone() {
         return sweep.isDone();
+    }
+
+    /** Whether the table has been altered or stopped since the start, so that the snapshot must start over. */
+    boolean isOutdated() {
+        return version != watch.version(name) || !watch.canCopy(name);
     }
 
     boolean isWaiting() {
@@ -103,6 +109,9 @@ final class TableSnapshot implements AutoCloseable {
 
     /** Does a short piece of work; returns rows, which must be committed before the next step. */
     List<SourceRecord> step() throws SQLException, IOException, InterruptedException {
+        if (reader != null && !reader.isAtEnd() && blocksMigration()) {
+            throw new SQLException("it gave way to a statement that locks the table");
+        }
         switch (phase) {
             case CATCHING_UP -> catchUp();
             case AWAITING_WRITERS -> awaitWriters();
@@ -125,8 +134,7 @@ final class TableSnapshot implements AutoCloseable {
         if (!hasCaughtUp()) {
             return;
         }
-        watch.snapshotCaughtUp(name);
-        sweep.mark();
+        watch.snapshotCaughtUp(name, sweep.mark());
         if (table == null) {
             phase = Phase.SWEEPING;
             return;
@@ -160,11 +168,21 @@ final class TableSnapshot implements AutoCloseable {
         }
     }
 
-    private List<SourceRecord> unchanged(List<SourceRecord> rows) {
+    private List<SourceRecord> unchanged(List<SourceRecord> rows) throws SQLException {
         progress.add(Progress.ROWS, rows.size());
         List<SourceRecord> records = new ArrayList<>();
-        rows.stream().map(task::completed).filter(row -> !changed.contains(Events.key(row))).forEach(records::add);
+        for (SourceRecord row : rows) {
+            SourceRecord record = task.completed(row);
+            if (isOutdated()) {
+                return List.of();
+            } else if (record == null) {
+                throw new SQLException("its rows do not match its columns or its key");
+            } else if (!changed.contains(Events.key(record))) {
+                records.add(record);
+            }
+        }
         if (reader.isAtEnd()) {
+            watch.look(task.database());  // A table that was rewritten meanwhile may have looked empty.
             changed.clear();
             phase = Phase.SWEEPING;
         }
@@ -177,6 +195,14 @@ final class TableSnapshot implements AutoCloseable {
             WHERE relation = ANY (?::oid[]) AND mode = 'RowExclusiveLock' AND granted
               AND database = (SELECT oid FROM pg_database WHERE datname = current_database())""",
             Table.ids(List.of(table))).stream().map(row -> row[0]).collect(Collectors.toCollection(HashSet::new));
+    }
+
+    /** The application's queries would wait behind an ALTER TABLE that waits for the reader. */
+    private boolean blocksMigration() throws SQLException {
+        return task.database().isTrue("""
+            SELECT true FROM pg_locks waiting WHERE relation = ANY (?::oid[]) AND NOT granted AND EXISTS (
+              SELECT FROM pg_stat_activity WHERE pid = ANY (pg_blocking_pids(waiting.pid))
+                AND usename = session_user AND application_name LIKE 'Debezium%')""", Table.ids(List.of(table)));
     }
 
     private long endOfLog() throws SQLException {

@@ -53,6 +53,10 @@ final class Topics implements AutoCloseable {
     }
 
     String of(String table) {
+        return of(config, table);
+    }
+
+    static String of(Map<String, String> config, String table) {
         return legalName(config.get("topic.prefix") + "." + table);
     }
 
@@ -74,6 +78,13 @@ final class Topics implements AutoCloseable {
         result(admin.createTopics(tables.stream().map(this::of).filter(topic -> !existing.contains(topic))
             .map(topic -> new NewTopic(topic, Integer.parseInt(partitions), Short.parseShort(replicas)).configs(settings))
             .toList()).all());
+    }
+
+    void createForDescriptions() {
+        if (!result(admin.listTopics().names()).contains(Descriptions.TOPIC)) {
+            result(admin.createTopics(List.of(new NewTopic(Descriptions.TOPIC, 1, (short) -1)
+                .configs(Map.of("cleanup.policy", "compact")))).all());
+        }
     }
 
     /** Returns the high watermarks of those topics that exist. */

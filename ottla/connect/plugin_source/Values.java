@@ -80,12 +80,8 @@ final class Values {
         return String.format(Locale.ROOT, "%04d-%02d-%02d", year, date.getMonthValue(), date.getDayOfMonth());
     }
 
-    /** Returns an array as lists, nested as deep as this value has dimensions. */
-    static SchemaAndValue array(Kind kind, String text, int digits) {
-        if (text != null && !text.startsWith("{")) {
-            return new SchemaAndValue(Schema.OPTIONAL_STRING_SCHEMA, text);
-        }
-        Schema schema = switch (kind) {
+    static Schema schema(Kind kind) {
+        return switch (kind) {
             case BOOLEAN -> Schema.OPTIONAL_BOOLEAN_SCHEMA;
             case SMALLINT -> Schema.OPTIONAL_INT16_SCHEMA;
             case INTEGER -> Schema.OPTIONAL_INT32_SCHEMA;
@@ -94,6 +90,14 @@ final class Values {
             case DOUBLE -> Schema.OPTIONAL_FLOAT64_SCHEMA;
             default -> Schema.OPTIONAL_STRING_SCHEMA;
         };
+    }
+
+    /** Returns an array as lists, nested as deep as this value has dimensions. */
+    static SchemaAndValue array(Kind kind, String text, int digits) {
+        if (text != null && !text.startsWith("{")) {
+            return new SchemaAndValue(Schema.OPTIONAL_STRING_SCHEMA, text);
+        }
+        Schema schema = schema(kind);
         int depth = 0;
         do {
             schema = SchemaBuilder.array(schema).optional().build();

@@ -9,7 +9,7 @@ import org.apache.kafka.connect.source.SourceTaskContext;
 
 /** A task that passes every call on to another; subclasses add to it. */
 abstract class WrappingTask extends SourceTask {
-    private final SourceTask inner;
+    private volatile SourceTask inner;
     private volatile boolean isStarted;
 
     WrappingTask(SourceTask inner) {
@@ -31,6 +31,14 @@ abstract class WrappingTask extends SourceTask {
     public void start(Map<String, String> config) {
         isStarted = true;
         inner.start(config);
+    }
+
+    /** Continues with another task from the stored offsets. Call it when all polled records are committed. */
+    void replaceInner(SourceTask next, Map<String, String> config) {
+        inner.stop();
+        inner = next;
+        next.initialize(context);
+        next.start(config);
     }
 
     @Override
