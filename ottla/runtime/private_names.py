@@ -66,7 +66,8 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "quixstreams for ottla.streams": {
         "quixstreams:Application": (
-            "_dataframe_registry _get_topic_manager _sink_manager _topic_manager_factory"
+            "_assign_partitions _consumer _dataframe_registry _get_topic_manager _producer "
+            "_sink_manager _state_manager _topic_manager _topic_manager_factory"
         ),
         "quixstreams.core.stream:TransformFunction": "_resolve_branching",
         "quixstreams.dataframe.windows.session:SessionWindow": "_grace_ms _inactivity_gap_ms",

@@ -7,6 +7,7 @@ Read its source in this order:
 * ``application.py``, with ``connection.py``, ``topics.py`` and ``instance.py``: what differs from
   Quix Streams.
 * ``windows.py`` and ``progress.py``: windows that close on time.
+* ``checkpoints.py`` and ``replay.py``: state that matches its offsets, and reprocessing.
 * ``retrying_sink.py``: the base of the sinks. ``webhook.py`` is a short example.
 """
 

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from confluent_kafka import TopicPartition
 from quixstreams import Application as QuixApplication
 from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.windows.session import SessionWindow
@@ -29,10 +30,12 @@ from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.sources import default_data_directory
 from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
+from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.instance import take_instance
 from ottla.streams.producer import CheckedProducer
 from ottla.streams.progress import Progress
+from ottla.streams.replay import Replay
 from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
     CheckedJSONSerializer,
@@ -110,6 +113,8 @@ class Application(QuixApplication):
         kafka = self.config.broker_address.as_librdkafka_dict()
         self._schemas = Schemas(schema_registry, chosen, kafka)
         self._json = CheckedJSONSerializer()
+        self._replay = Replay()
+        self._checkpointer: Checkpointer | None = None
 
     @property
     def schema_registry(self) -> SchemaRegistryClientConfig:
@@ -169,13 +174,16 @@ class Application(QuixApplication):
         frame.stream.func = closer
         self._closes_windows = True
         self._dataframe_registry.register_periodic_task(closer.close_what_is_due)
-        return frame
+        return frame.update(partial(self._replay.on_window, f"{frame.stream_id}/{window.name}"))
 
     def run(self, *arguments: Any, **settings: Any) -> list[dict[str, Any]]:
         """Process records until stopped."""
         for sink in (sinks := self._sink_manager.sinks):
             if isinstance(sink, RetryingSink):
                 sink.set_neighbours(sinks)
+        if self._state_manager.stores and self._checkpointer is None:
+            self._checkpointer = Checkpointer(self, self._instance.directory, self._replay)
+            self._replay.attach(self)
         self._progress = Progress(
             self.config.broker_address.as_librdkafka_dict(),
             self.config.consumer_group,
@@ -192,6 +200,15 @@ class Application(QuixApplication):
             if self._closes_windows:
                 self._progress.stop()
         return results
+
+    def _assign_partitions(self, topic_partitions: list[TopicPartition]) -> None:
+        try:
+            if self._checkpointer is not None:
+                self._checkpointer.prepare(topic_partitions)
+        except Exception:
+            self.stop(fail=True)  # even if on_consumer_error suppresses the error
+            raise
+        super()._assign_partitions(topic_partitions)
 
     def _get_topic_manager(self) -> TopicManager:
         self._topic_manager_factory = ClusterTopics

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from ottla.cli.arguments import AtTime, Beginning, End, parse_settings
+from ottla.cli.arguments import AtTime, Beginning, End, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import (
     json_option,
@@ -135,7 +135,7 @@ def reset_offsets(
     """Reset the committed offsets of a group, after confirmation.
 
     The group must have no active members. An offset outside a partition's range becomes its
-    earliest or latest offset.
+    earliest or latest offset. The offsets of a stream application with state can only move forward.
     """
     from ottla.cli.group.reset_offsets import Shift, ToOffset, reset  # noqa: PLC0415 -- brings gRPC along
 
@@ -156,6 +156,61 @@ def reset_offsets(
             "--shift-by"
         )
     reset(connection, name, topics=topics, goal=goals[0], dry_run=dry_run, yes=yes, as_json=as_json)
+
+
+@group.command
+@click.argument("name")
+@click.option("--from-beginning", is_flag=True, help="Write all results again.")
+@click.option(
+    "--from-timestamp",
+    metavar="TIME",
+    callback=time_option,
+    help="Write the results again from this time on: 1h30m (that long ago), "
+    "2026-01-31T12:00:00Z, or milliseconds since 1970.",
+)
+@click.option(
+    "--allow-missing-input",
+    is_flag=True,
+    help="Continue although input has been deleted; the results then lack those records.",
+)
+@yes_option
+@connection_options
+def reprocess(
+    name: str,
+    *,
+    from_beginning: bool,
+    from_timestamp: AtTime | None,
+    allow_missing_input: bool,
+    yes: bool,
+    connection: Connection,
+) -> None:
+    """Make a stream application process its input again, after confirmation.
+
+    NAME is the consumer_group of an application of ottla.streams, whose instances must be stopped.
+    Its offsets, state and internal topics go back together. When you start it, it rebuilds its
+    state from the beginning of the input. If this command is interrupted, run it again.
+    """
+    if from_beginning == (from_timestamp is not None):
+        raise click.UsageError("specify exactly one of --from-beginning or --from-timestamp")
+    from ottla.cli.group import reprocess as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.reprocess(
+        connection, name, from_timestamp, allow_missing_input=allow_missing_input, yes=yes
+    )
+
+
+@group.command
+@click.argument("name")
+@connection_options
+def restore_offsets(name: str, *, connection: Connection) -> None:
+    """Move a stream application's offsets forward to its state.
+
+    Use this if an application of ottla.streams does not start because its offsets have expired, or
+    were reset with another tool. It keeps its state, and continues where it stopped.
+    """
+    from ottla.cli.group import reprocess as work  # noqa: PLC0415 -- brings gRPC along
+
+    work.restore_offsets(connection, name)
 
 
 @group.command

@@ -7,7 +7,9 @@ from dataclasses import dataclass
 
 from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
-from ottla.client.admin.session import AdminSession, SessionOwner, results_of
+from ottla.client.admin.session import AdminSession, results_of, session_of
+from ottla.client.admin.stream_state import check_deletion, check_moves
+from ottla.client.admin.topics import TopicAdmin
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
     Committer,
@@ -79,7 +81,7 @@ class GroupDescription:
     """Whether it reads further topics, which the user may not describe."""
 
 
-class GroupAdmin(SessionOwner):
+class GroupAdmin(TopicAdmin):
     """The methods of :class:`ottla.client.Admin` for consumer groups."""
 
     async def list_groups(
@@ -128,7 +130,12 @@ class GroupAdmin(SessionOwner):
         )
 
     async def delete_group(self, group_id: str) -> None:
-        """Delete a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""
+        """Delete a group and its offsets.
+
+        Errors: GroupIdNotFoundError, NonEmptyGroupError; PolicyViolationError for a stream
+        application with state.
+        """
+        await check_deletion(self, group_id)
         doubt = Doubt()
         with doubt.deleting(GroupIdNotFoundError):
             await _coordinator(self._usable(), group_id).call(
@@ -148,22 +155,23 @@ class GroupAdmin(SessionOwner):
     ) -> None:
         """Set the committed offsets of an empty group, so that it resumes there.
 
-        Raises UnknownMemberIdError while the group has members.
+        Raises UnknownMemberIdError while the group has members, and PolicyViolationError for moving
+        back the offsets of a stream application with state.
         """
-        await commit_offsets(
-            _coordinator(self._usable(), group_id),
-            offsets_to_commit(offsets),
-            Committer(),
-            is_reset=True,
-        )
+        given = offsets_to_commit(offsets)
+        await check_moves(self, group_id, {each: at.offset for each, at in given.items()})
+        await commit_reset(self, group_id, given)
 
     async def delete_group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition]
     ) -> None:
         """Delete committed offsets of a group.
 
-        Errors: GroupIdNotFoundError, GroupSubscribedToTopicError.
+        Errors: GroupIdNotFoundError, GroupSubscribedToTopicError; PolicyViolationError for a
+        stopped stream application with state.
         """
+        partitions = list(partitions)
+        await check_deletion(self, group_id, {each.topic for each in partitions})
         outcomes = await delete_offsets(_coordinator(self._usable(), group_id), partitions)
         answers: dict[str, OttlaError | None] = {
             str(each): error for each, error in outcomes.items()
@@ -188,6 +196,14 @@ class GroupAdmin(SessionOwner):
             for each in response.members
         }
         results_of(names, errors)
+
+
+async def commit_reset(
+    admin: GroupAdmin, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]
+) -> None:
+    """Set the offsets of an empty group, without regard to an application's state."""
+    coordinator = _coordinator(session_of(admin), group_id)
+    await commit_offsets(coordinator, offsets, Committer(), is_reset=True)
 
 
 def _coordinator(session: AdminSession, group_id: str) -> GroupCoordinator:

@@ -15,6 +15,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
+from ottla.client.admin.stream_state import check_moves
 from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRequestError,
@@ -76,7 +77,7 @@ class ResetPlan(NamedTuple):
         return f"The group will {' and '.join(effects)}." if effects else ""
 
 
-async def _idle_group(admin: Admin, group: str) -> GroupDescription | None:
+async def idle_group(admin: Admin, group: str, action: str) -> GroupDescription | None:
     """Return the group, if it exists. Raise if it has members, which would commit over a reset."""
     try:
         described = await admin.describe_group(group)
@@ -91,7 +92,7 @@ async def _idle_group(admin: Admin, group: str) -> GroupDescription | None:
         names = named([f"{m.instance_id or m.client_id} at {m.address}" for m in members])
         raise NonEmptyGroupError(
             f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
-            f"{plural(len(members), 'it', 'them')} before resetting offsets"
+            f"{plural(len(members), 'it', 'them')} before {action}"
             f"{static_member_advice(group, members)}"
         )
     return described
@@ -114,9 +115,10 @@ async def plan_reset(
     """Plan a reset of ``partitions``, or of all partitions of the topics that the group reads.
 
     Offsets outside a log become its start or its end. Raises :exc:`NonEmptyGroupError`,
-    :exc:`InvalidRequestError`, and the error of an unavailable partition.
+    :exc:`InvalidRequestError`, :exc:`PolicyViolationError`, and the error of an unavailable
+    partition.
     """
-    described = await _idle_group(admin, group)
+    described = await idle_group(admin, group, "resetting offsets")
     committed = {each: at.offset for each, at in (await admin.group_offsets(group)).items() if at}
     if partitions is None and described is not None:
         if described.has_hidden_topics:
@@ -126,7 +128,9 @@ async def plan_reset(
             )
         if target.kind != "shift" or target.value > 0:  # Nothing is read again without a commit.
             partitions = await partitions_of(admin, described)
-    return await _plan(admin, committed, target, partitions)
+    plan = await _plan(admin, committed, target, partitions)
+    await check_moves(admin, group, {each.topic_partition: each.new for each in plan.changes})
+    return plan
 
 
 async def partitions_of(admin: Admin, group: GroupDescription) -> list[TopicPartition]:

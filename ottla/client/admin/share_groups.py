@@ -29,7 +29,7 @@ _RETRY_DELAY_MS: Final = 100
 _Entry = share_groups_pb2.DescribeDeliveryResponse.Partition
 
 
-class ShareGroupAdmin(TopicAdmin, GroupAdmin):
+class ShareGroupAdmin(GroupAdmin):
     """The methods of :class:`ottla.client.Admin` that the functions for queues are built on."""
 
 

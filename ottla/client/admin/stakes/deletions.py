@@ -15,6 +15,7 @@ from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_readers import other_readers
 from ottla.client.admin.queue_state import check_no_members, own_topics, scheduled_count
 from ottla.client.admin.stakes.group_settings import has_jobs, jobs_of
+from ottla.client.admin.stream_state import check_deletion
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import TopicDescription
 from ottla.model.errors import TopicAuthorizationError
@@ -48,7 +49,11 @@ async def of_deleting_topic(admin: Admin, name: str) -> list[str]:
 async def of_deleting_offsets(
     admin: Admin, group: str, topics: Collection[str] | None = None
 ) -> list[str]:
-    """Return the stakes of deleting a consumer group's offsets, by default all of them."""
+    """Return the stakes of deleting a consumer group's offsets, by default all of them.
+
+    Raises :exc:`PolicyViolationError` for a stream application with state.
+    """
+    await check_deletion(admin, group, topics)
     lag = await lag_of_group(admin, group)
     selected = [it for it in lag.partitions if topics is None or it.topic_partition.topic in topics]
     if not (partitions := [each for each in selected if each.committed is not None]):
