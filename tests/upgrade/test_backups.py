@@ -4,7 +4,7 @@ import pytest
 
 from tests.upgrade.release import LATEST
 from tests.upgrade.samples import Sample, as_saved, releases_with
-from tests.upgrade.versions import NEW, backed_up, differences, read
+from tests.upgrade.versions import NEW, changed_by_restore, read
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -16,7 +16,7 @@ def lost_by_restore(sample, number, state):
     sample.ottla("restore", sample.folder / "backup", "--backup", number, "--data", data, "--yes")
     with sample.cluster(folder=data) as cluster:
         restored = as_saved(read(NEW, cluster, sample.level), sample.level)
-    return differences(backed_up(state), backed_up(restored))
+    return changed_by_restore(state, restored)
 
 
 @pytest.mark.parametrize("number", [1, 2], ids=["full", "increment"])

@@ -6,7 +6,15 @@ from ottla.client.blocking import Admin
 from ottla.model.metadata_levels import LATEST_LEVEL
 from tests.commands import run_ottla
 from tests.polling import wait_until
-from tests.upgrade.versions import NEW, backed_up, cluster_of, differences, finish, read, write
+from tests.upgrade.versions import (
+    NEW,
+    changed_by_restore,
+    cluster_of,
+    differences,
+    finish,
+    read,
+    write,
+)
 
 pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(900)]
 
@@ -25,7 +33,7 @@ def test_state_of_the_latest_level_survives_a_kill_and_a_restore(tmp_path):
     with cluster_of(NEW, 1, tmp_path / "restored") as cluster:
         restored = read(NEW, cluster, LATEST_LEVEL)
 
-    assert differences(backed_up(before), backed_up(restored)) == {}
+    assert changed_by_restore(before, restored) == {}
 
 
 def test_load_of_the_latest_level_finds_nothing_wrong(tmp_path):
