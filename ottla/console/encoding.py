@@ -3,11 +3,7 @@
 from __future__ import annotations
 
 from ottla.client.admin.key_sample import shows_schema
-from ottla.client.schemas.errors import (
-    NoSchemaRegistryError,
-    SchemaNotFoundError,
-    SchemaRegistryAccessError,
-)
+from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaRegistryAccessError
 from ottla.console.page import Page
 from ottla.model.errors import InvalidRequestError
 from ottla.schemas.codec.framing import Part, prefix_of
@@ -19,13 +15,15 @@ async def encoded_for(page: Page, topic: str, part: Part, text: bytes | None) ->
         return None
     registry, subject = (await page.viewer()).registry, f"{topic}-{part}"
     try:
-        latest = await registry.version(subject)
-    except (SchemaNotFoundError, NoSchemaRegistryError):
+        if not await registry.has_subject(subject):
+            return text
+    except NoSchemaRegistryError:
         return text
     except SchemaRegistryAccessError:
         if await shows_schema(await page.admin(), topic, part):
             raise
         return text
+    latest = await registry.version(subject)
     schema = await registry.resolved(latest.id)
     found = await page.clients.worker.encode(schema, text, is_key=part == "key")
     if found.body is None:

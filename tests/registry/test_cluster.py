@@ -6,8 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.testing.sandbox import OttlaCluster
+from tests.commands import run_ottla
 from tests.registry.served import avro, call
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(180)]
@@ -74,3 +76,29 @@ def test_isolated_broker_serves_known_schemas_and_denies_no_others():
         assert retried(isolated, f"/schemas/ids/{new}")["id"] == new
         with Producer(cluster.grpc) as producer:
             producer.send_and_wait(topic, new.to_bytes(5) + b"\2\2")
+
+
+def test_command_produces_without_a_controller_and_still_encodes_by_a_known_subject():
+    with OttlaCluster() as cluster:
+        _, (survivor, _) = split_by_role(cluster)
+        known = retried(survivor, f"/subjects/{SUBJECT}/versions", avro("a"))["id"]
+        with Admin(cluster.direct_grpc) as admin:
+            admin.create_topics([NewTopic("orders", 3, 1), NewTopic("plain", 3, 1)])
+
+        def produce(topic):
+            """Send a record to the survivor's partition, and return what is stored there."""
+            where = (topic, f"--partition={own[topic]}", "--bootstrap", survivor.direct_grpc)
+            run_ottla("produce", *where, input='{"a": 1}')
+            return run_ottla("consume", *where, "--offset=0", "--max=1", "--raw", text=False).stdout
+
+        own = {
+            topic: next(n for n in range(3) if cluster.leader_of(topic, n) is survivor)
+            for topic in ("orders", "plain")
+        }
+        run_ottla("produce", "other", "--bootstrap", survivor.direct_grpc, input="reserves ids")
+        for broker in cluster.brokers:
+            if broker is not survivor:
+                broker.kill()
+
+        assert produce("plain") == b'{"a": 1}\n'
+        assert produce("orders") == known.to_bytes(5) + b"\2\n"

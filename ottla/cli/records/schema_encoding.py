@@ -34,8 +34,9 @@ async def without_missing(choice: SchemaChoice, connection: Connection, topic: s
     registry = open_registry(connection, choice.registry_url)
     for part in (each for each in _OPT_OUTS if each in choice.implied):
         try:
-            await registry.version(choice.subjects[part])
-        except (SchemaNotFoundError, NoSchemaRegistryError):
+            if not await registry.has_subject(choice.subjects[part]):
+                missing.add(part)
+        except NoSchemaRegistryError:
             missing.add(part)
         except SchemaRegistryError as error:
             if isinstance(error, SchemaRegistryAccessError):

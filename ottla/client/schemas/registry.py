@@ -203,11 +203,13 @@ class SchemaRegistry(RegistryClient):
             return Location(parse_urls(",".join(urls)), cluster_id)
 
         registry = cls.__new__(cls)
-        registry._use(Transport(locate, settings))  # noqa: SLF001 -- an alternative constructor
+        transport = Transport(locate, settings)
+        registry._use(transport, is_of_cluster=True)  # noqa: SLF001 -- an alternative constructor
         return registry
 
-    def _use(self, transport: Transport) -> None:
+    def _use(self, transport: Transport, *, is_of_cluster: bool = False) -> None:
         self._transport = transport
+        self._is_of_cluster = is_of_cluster
         self._codecs: SchemaCache[int | UUID, Codec] = SchemaCache()
 
     async def urls(self) -> list[str]:
@@ -219,6 +221,20 @@ class SchemaRegistry(RegistryClient):
     async def subjects(self, *, prefix: str = "", deleted: bool = False) -> list[str]:
         """Return the subjects; with ``deleted``, also those that are soft-deleted."""
         return await self._get(list[str], "/subjects", subjectPrefix=prefix, deleted=deleted)
+
+    async def has_subject(self, subject: str) -> bool:
+        """Return whether a subject has a version.
+
+        For the cluster's registry, this needs no controller, and omits subjects that the user may
+        not read. Another registry raises :exc:`SchemaRegistryAccessError` for those.
+        """
+        if self._is_of_cluster:  # A broker says "not found" only after asking the controller.
+            return subject in await self.subjects(prefix=subject)
+        try:
+            await self.version(subject)
+        except SchemaNotFoundError:
+            return False
+        return True
 
     async def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
         """Return the numbers of a subject's versions."""
