@@ -39,7 +39,7 @@ import asyncio, contextlib, os
 from opentelemetry import trace
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.trace import TracerProvider, export
-from ottla.client import Consumer, Producer
+from ottla.client import Consumer, MessageTooLargeError, Producer
 provider = TracerProvider()
 provider.add_span_processor(export.BatchSpanProcessor(OTLPSpanExporter(os.environ["COLLECTOR"])))
 trace.set_tracer_provider(provider)
@@ -50,7 +50,8 @@ async def main():
         with trace.get_tracer("shop").start_as_current_span("checkout"):
             producer.send_nowait("carts", b"x")
         await producer.send("forwarded", b"x", headers={SAMPLED})
-        await producer.send("small", bytes(5000))
+        with contextlib.suppress(MessageTooLargeError):
+            await producer.send_and_wait("small", bytes(5000))
     consumer = Consumer("carts", bootstrap_servers=brokers, auto_offset_reset="earliest")
     async with consumer:
         with contextlib.suppress(KeyError), consumer.process_span(await anext(consumer)):
