@@ -88,14 +88,13 @@ def test_command_produces_without_a_controller_and_still_encodes_by_a_known_subj
         def produce(topic):
             """Send a record to the survivor's partition, and return what is stored there."""
             where = (topic, f"--partition={own[topic]}", "--bootstrap", survivor.direct_grpc)
-            run_ottla("produce", *where, input='{"a": 1}')
+            run_ottla("produce", *where, "--acks=1", input='{"a": 1}')  # needs no producer id
             return run_ottla("consume", *where, "--offset=0", "--max=1", "--raw", text=False).stdout
 
         own = {
             topic: next(n for n in range(3) if cluster.leader_of(topic, n) is survivor)
             for topic in ("orders", "plain")
         }
-        run_ottla("produce", "other", "--bootstrap", survivor.direct_grpc, input="reserves ids")
         for broker in cluster.brokers:
             if broker is not survivor:
                 broker.kill()
