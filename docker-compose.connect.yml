@@ -13,6 +13,7 @@ services:
     build:
       context: .
       args:
+        EXTRAS: loader
         PACKAGES: default-jre-headless maven
     command: connect up --metrics-listen 0.0.0.0:8193
     user: ottla

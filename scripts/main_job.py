@@ -329,6 +329,12 @@ def with_elasticsearch(address: str) -> None:
     ElasticsearchSink(f"http://{address}", "logs")
 
 
+def with_loader(_: str) -> None:
+    """Load the loader with its driver and its decoders."""
+    import_module("ottla.loading.loader")
+    import_module("ottla.loading.schema_shapes")
+
+
 def with_postgresql(_: str) -> None:
     """Load the sink and its driver, which fails without a libpq."""
     import_module("psycopg")
@@ -341,6 +347,7 @@ EXTRAS: dict[str, Callable[[str], None]] = {
     "elasticsearch": with_elasticsearch,
     "eventsourcing": with_eventsourcing,
     "frameworks": with_django,
+    "loader": with_loader,
     "opensearch": with_opensearch,
     "postgresql": with_postgresql,
     "schemas": with_schemas,

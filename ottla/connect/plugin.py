@@ -31,6 +31,7 @@ COMPILER_LOCK: Final = Path(__file__).with_name("compiler.txt")
 
 _SERVICES: Final = {
     "org.apache.kafka.connect.source.SourceConnector": ("PostgresSource", "MirrorSource"),
+    "org.apache.kafka.connect.sink.SinkConnector": ("Loader",),
     "org.apache.kafka.connect.rest.ConnectRestExtension": ("Routes",),
     "org.apache.kafka.connect.storage.Converter": ("SortedJsonConverter",),
 }

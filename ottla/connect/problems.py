@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import Enum
 from typing import Final
 
@@ -16,14 +17,21 @@ class Problem(Enum):
     FAILED = "failed"
     NO_DATABASE = "no database"
     """Debezium retries a lost connection for ever, and its task counts as running meanwhile."""
+    TOPICS_STOPPED = "topics stopped"
+    """A loader cannot write some of its tables, and continues with the others."""
     SLOT_LOST = "slot lost"
     WAL_RETAINED = "WAL retained"
     UNTRANSLATED = "untranslated"
     """A group has an offset in another cluster but none here, so it could skip records."""
 
 
-FAILURES: Final = frozenset({Problem.FAILED, Problem.NO_DATABASE, Problem.SLOT_LOST})
-"""With any of these, nothing is copied."""
+FAILURES: Final = frozenset(
+    {Problem.FAILED, Problem.NO_DATABASE, Problem.TOPICS_STOPPED, Problem.SLOT_LOST}
+)
+"""With any of these, changes do not reach their copy."""
+
+_REASONS_MAX: Final = 3
+"""A missing privilege can stop hundreds of topics."""
 
 
 def problems_of(report: Report) -> dict[Problem, str]:
@@ -35,8 +43,10 @@ def problems_of(report: Report) -> dict[Problem, str]:
         )
     elif report.status.state == FAILED:
         problems[Problem.FAILED] = f"has failed: {report.status.reason}"
-    elif slot is not None and slot.error:
-        problems[Problem.NO_DATABASE] = f"cannot query its database: {slot.error}"
+    elif (database := slot or report.loads) is not None and database.error:
+        problems[Problem.NO_DATABASE] = f"cannot query its database: {database.error}"
+    if report.loads is not None and report.loads.stopped:
+        problems[Problem.TOPICS_STOPPED] = f"has stopped loading {_reasons(report.loads.stopped)}"
     if slot is not None and slot.retained_bytes is not None:
         retains = f"makes PostgreSQL retain {as_size(slot.retained_bytes)} of WAL"
         if slot.limit_bytes and slot.retained_bytes > slot.limit_bytes // 2:
@@ -51,6 +61,13 @@ def problems_of(report: Report) -> dict[Problem, str]:
             "which could skip unread records after a move"
         )
     return problems
+
+
+def _reasons(stopped: Mapping[str, str]) -> str:
+    reasons = [f"topic {topic}: {reason}" for topic, reason in sorted(stopped.items())]
+    if others := sorted(stopped)[_REASONS_MAX:]:
+        reasons[_REASONS_MAX:] = [f"{plural(len(others), 'topic')} {named(others)}"]
+    return "; and ".join(reasons)
 
 
 def all_warnings(report: Report) -> list[str]:

@@ -7,7 +7,7 @@ topics when it is asked.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from ottla.connect import mirror, postgres, secrets
+from ottla.connect import loaders, mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnaddressableNameError, UnknownConnectorError
 from ottla.connect.positions import Commit
 from ottla.connect.snapshots import Snapshot, snapshot_in
@@ -41,6 +41,7 @@ class Report:
     snapshot: Snapshot | None = None
     slot: postgres.Slot | None = None
     commits: Sequence[Commit] = ()
+    loads: loaders.Loads | None = None
 
 
 def all_reports(
@@ -88,7 +89,7 @@ def report(
     def redacted(text: str) -> str:
         return secrets.redact(text, known)
 
-    snapshot = slot = None
+    snapshot = slot = loads = None
     commits: list[Commit] = []
     try:
         if postgres.reads_postgres(config):
@@ -96,6 +97,8 @@ def report(
         if config.get("connector.class") == postgres.CLASS:
             offsets = client.offsets(name)
             warnings, snapshot = warnings_in(offsets), snapshot_in(offsets)
+        elif loaders.is_loader(config):
+            loads = _loads(client, name, redacted)
         elif mirror.copies_groups(config):
             commits = client.commits(name)
         elif compares_topics and mirror.copies_records(config):
@@ -117,7 +120,14 @@ def report(
         snapshot,
         None if slot is None else replace(slot, error=redacted(slot.error)),
         commits,
+        loads,
     )
+
+
+def _loads(client: WorkerClient, name: str, redacted: Callable[[str], str]) -> loaders.Loads:
+    loads = msgspec.convert(client.loads(name) or {}, loaders.Loads)
+    stopped = {topic: redacted(reason) for topic, reason in loads.stopped.items()}
+    return loaders.Loads(stopped=stopped, error=redacted(loads.error))
 
 
 def _slot(client: WorkerClient, name: str, config: Mapping[str, str]) -> postgres.Slot | None:

@@ -32,6 +32,9 @@ HEAP_DEFAULT: Final = "1g"
 KAFKA_VARIABLE: Final = "OTTLA_KAFKA_BOOTSTRAP"
 """The environment variable that holds a worker's broker addresses, for settings of connectors."""
 
+_PYTHON_VARIABLE: Final = "OTTLA_CONNECT_PYTHON"
+"""Tells ``LoaderTask.java`` with which Python to run its child process."""
+
 DEFAULTS: Final[Mapping[str, str]] = {
     "group.id": "ottla-connect",
     "config.storage.topic": "connect-configs",
@@ -182,7 +185,7 @@ class WorkerProcess:
             ["/bin/sh", "-c", _UNTIL_THE_PIPE_ENDS, "sh", *command],
             stdin=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env={**os.environ, KAFKA_VARIABLE: kafka},
+            env={**os.environ, KAFKA_VARIABLE: kafka, _PYTHON_VARIABLE: sys.executable},
             process_group=0,  # Ctrl-C is for this program, which then stops the worker
         )
         self._log = threading.Thread(

@@ -120,6 +120,22 @@ class WorkerClient:
         """Return the state of a connector's replication slot."""
         return self._ask_plugin("GET", f"{_path(name)}/slot", None)
 
+    def check_loader(self, name: str, config: Mapping[str, str]) -> list[str] | None:
+        """Return why a loader must not be started."""
+        return self._findings("PUT", f"{_path(name)}/check-loader", dict(config))
+
+    def loads(self, name: str) -> dict[str, Any] | None:
+        """Return a loader's state in its destination."""
+        return self._ask_plugin("GET", f"{_path(name)}/loads", None)
+
+    def unloaded(self, name: str, ends: Mapping[str, int]) -> dict[str, int]:
+        """Return those ``ends``, by ``TOPIC-PARTITION``, that a loader has not reached.
+
+        Without any, it compares with the current ends of all its partitions.
+        """
+        found = self._positions("PUT", f"{_path(name)}/unloaded", dict(ends))
+        return msgspec.convert(found, dict[str, int])
+
     def drop_publication(self, name: str) -> list[str] | None:
         """Drop a stopped connector's slot and publication; return what is left to do."""
         return self._findings("DELETE", f"{_path(name)}/publication")

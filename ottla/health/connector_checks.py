@@ -16,6 +16,7 @@ _CHECK: Final = "connectors"
 _REMEDIES: Final = {
     Problem.FAILED: "Fix the cause, then restart the connector.",
     Problem.NO_DATABASE: "Check that PostgreSQL is running, and accepts the connector's user.",
+    Problem.TOPICS_STOPPED: "Remove the cause in the destination; loading then continues.",
     Problem.SLOT_LOST: "Remove the connector, add it again, and take a snapshot; keep its topics.",
     Problem.WAL_RETAINED: "Get the connector running, or remove it, before the database's disk is "
     "full. If it is running, look for a long transaction in the database.",

@@ -8,6 +8,9 @@ key names, as in topics that ``ottla connect`` fills::
     key {"id": 7}, value {"id": 7, "name": "bea"}    the same row, changed
     key {"id": 7}, no value                          no row
 
+The table gets a column for each new field, wider integers if the values need them, and new values
+in its enums.
+
 If a foreign key rejects a sink's records, they are written in one transaction with those that the
 application's other sinks hold for the same database. If the table, its primary key or a privilege
 is missing, the application exits. Generated columns are not written.
@@ -23,22 +26,23 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-import msgspec
 from quixstreams.sinks import SinkBackpressureError
 
-from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
-from ottla.streams.postgresql_table import (
-    NoPrimaryKeyError,
-    NoTableError,
-    Row,
-    Table,
-    as_json,
-    read_table,
+from ottla.loading.changes import (
+    Changes,
+    RowRejectedError,
+    apply_in_order,
+    reason_of,
+    rejecting_rows,
 )
+from ottla.loading.growth import grow
+from ottla.loading.shapes import shape_in
+from ottla.loading.table import NoPrimaryKeyError, NoTableError, Table, read_table
+from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
 from ottla.streams.retrying_sink import (
     OnRefused,
     Record,
@@ -52,52 +56,13 @@ if TYPE_CHECKING:
 
 __all__ = ["NoPrimaryKeyError", "NoTableError", "PostgreSQLSink"]
 
-_CAUSED_BY_A_ROW: Final = ("21", "22", "23", "27", "44", "54", "P0", "42601")
-"""SQLSTATE prefixes: invalid data, a constraint, a limit such as an index's, a trigger's exception,
-and the syntax of a value, as in ``tsvector``."""
-
 _TRANSIENT: Final = ("25006", "42703")
 """The server is a standby after a failover; a column was dropped since the table was read."""
 
-_FOREIGN_KEY: Final = ("23503", "23001")
 _FOREIGN_KEY_PAUSES_S: Final = (1, 2, 4, 8, 16)
 """The other half of a source's transaction arrives within moments, or not by waiting."""
 
 _log: Final = logging.getLogger(__name__)
-
-
-@dataclass(slots=True)
-class Changes:
-    """What some records do to a table, taken together; deletions come first."""
-
-    table: Table
-    deleted: dict[str, Row] = field(default_factory=dict)
-    written: dict[str, Row] = field(default_factory=dict)
-
-    def add(self, key: object, value: object) -> None:
-        """Add a record. :exc:`ValueError` if it is not a row of the table."""
-        source = fields_of_key(key) if value is None else value
-        primary_key = self.table.primary_key
-        if not isinstance(source, Mapping) or not source.keys() >= set(primary_key):
-            part = "key" if value is None else "value"
-            columns = ", ".join(primary_key)
-            raise ValueError(f"its {part} is not a JSON object with the primary key ({columns})")
-        row_key = self.table.row_of({column: source[column] for column in primary_key})
-        row_id = as_json(row_key.values())
-        if value is None:
-            self.deleted[row_id] = row_key
-            self.written.pop(row_id, None)
-        else:
-            if self.table.omitted_as_null:
-                self.written.setdefault(row_id, {}).update(self.table.nulls_for(source))
-            self.written[row_id] = {**self.written.get(row_id, {}), **self.table.row_of(source)}
-
-    def rows_by_columns(self) -> Iterable[tuple[tuple[str, ...], list[Row]]]:
-        """Return the rows to write, those with the same fields together."""
-        groups: defaultdict[tuple[str, ...], list[Row]] = defaultdict(list)
-        for row in self.written.values():
-            groups[tuple(sorted(row))].append(row)
-        return groups.items()
 
 
 class PostgreSQLSink(RetryingSink):
@@ -145,13 +110,12 @@ class PostgreSQLSink(RetryingSink):
 
         try:
             connection = self._connected()
-            table = self._read_table(connection)  # each time: it may have been altered
-            rejection = _write(connection, [(table, records)], _in_order)
+            rejection = self._write_growing(connection, records)
             if rejection is None or (rejection.is_by_foreign_key and self._write_together(records)):
                 yield from records
                 return
             for record in records:
-                if (rejection := _write(connection, [(table, [record])], _in_order)) is not None:
+                if (rejection := self._write_growing(connection, [record])) is not None:
                     self._reject(record, rejection)
                 yield record
         except psycopg.Error as error:
@@ -160,6 +124,28 @@ class PostgreSQLSink(RetryingSink):
                 raise
             self.close()
             raise SinkUnavailableError(str(error)) from error
+
+    def _write_growing(
+        self, connection: Connection, records: Sequence[Record]
+    ) -> RowRejectedError | None:
+        """Write records; if they are rejected, alter the table for them and try again."""
+        import psycopg  # noqa: PLC0415 -- an extra
+
+        table = self._read_table(connection)  # each time: it may have been altered
+        rejection = _write(connection, [(table, records)], apply_in_order)
+        if rejection is None or rejection.is_by_foreign_key:
+            return rejection
+        try:
+            declared: dict[str, str] = {}
+            for record in records:
+                declared |= shape_in(dict(record.headers or ())).types
+            if not grow(connection, table, (each.value for each in records), declared):
+                return rejection
+        except (ValueError, psycopg.Error) as error:
+            if connection.closed:
+                raise
+            return RowRejectedError(f"{rejection}, and cannot be altered: {reason_of(error)}")
+        return _write(connection, [(self._read_table(connection), records)], apply_in_order)
 
     def _read_table(self, connection: Connection) -> Table:
         return replace(read_table(connection, self._table), omitted_as_null=self._omitted_as_null)
@@ -192,8 +178,8 @@ class PostgreSQLSink(RetryingSink):
             sink._mark_sent(its)  # noqa: SLF001
         return True
 
-    def _reject(self, record: Record, rejection: _Rejection) -> None:
-        reason = rejection.reason
+    def _reject(self, record: Record, rejection: RowRejectedError) -> None:
+        reason = str(rejection)
         if rejection.is_by_foreign_key and self._on_refused is None:
             if self._related() and self._waits < len(_FOREIGN_KEY_PAUSES_S):
                 pause_s = _FOREIGN_KEY_PAUSES_S[self._waits]
@@ -225,49 +211,25 @@ class PostgreSQLSink(RetryingSink):
         return self._connection
 
 
-class _Rejection(msgspec.Struct, frozen=True):
-    reason: str
-    is_by_foreign_key: bool = False
-
-
 def _write(
     connection: Connection,
     parts: Sequence[tuple[Table, Sequence[Record]]],
     apply: Callable[[Connection, Sequence[Changes]], None],
-) -> _Rejection | None:
+) -> RowRejectedError | None:
     """Write records in one transaction, unless one of them is rejected."""
-    import psycopg  # noqa: PLC0415 -- an extra
-
     try:
-        all_changes = []
-        for table, records in parts:
-            all_changes.append(changes := Changes(table))
-            for record in records:
-                changes.add(record.key, record.value)
-        with connection.transaction():
-            apply(connection, all_changes)
-    except (ValueError, TypeError, RecursionError) as error:
-        return _Rejection(str(error))
-    except psycopg.Error as error:
-        if not (error.sqlstate or "").startswith(_CAUSED_BY_A_ROW):
-            raise
-        return _Rejection(str(error), error.sqlstate in _FOREIGN_KEY)
+        with rejecting_rows():
+            all_changes = []
+            for table, records in parts:
+                all_changes.append(changes := Changes(table))
+                for record in records:
+                    key = fields_of_key(record.key) if record.value is None else None
+                    changes.add(key, record.value)
+            with connection.transaction():
+                apply(connection, all_changes)
+    except RowRejectedError as rejection:
+        return rejection
     return None
-
-
-def _statements(changes: Changes) -> Iterator[tuple[str, list[str]]]:
-    if changes.deleted:
-        yield changes.table.deletion(), [as_json(changes.deleted.values())]
-    for columns, rows in changes.rows_by_columns():
-        document = as_json(rows)
-        for statement in changes.table.writes(columns):
-            yield statement, [document]
-
-
-def _in_order(connection: Connection, all_changes: Sequence[Changes]) -> None:
-    for changes in all_changes:
-        for statement in _statements(changes):
-            connection.execute(*statement)
 
 
 def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes]) -> None:
@@ -281,7 +243,7 @@ def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes]
         for row_id, row in changes.written.items():
             if row.keys() >= whole:
                 changes.deleted.pop(row_id, None)
-        statements = list(_statements(changes))
+        statements = list(changes.statements())
         is_any_order_right = changes.deleted.keys().isdisjoint(changes.written)
         steps += [[each] for each in statements] if is_any_order_right else [statements]
     connection.execute("SET CONSTRAINTS ALL DEFERRED")

@@ -81,6 +81,7 @@ class Record:
     value: Any
     window: str = ""
     """For a result of ``app.final()``, which no single record causes: its window and key."""
+    headers: Any = None
 
     @property
     def id(self) -> str:
@@ -228,7 +229,7 @@ def _records(batch: SinkBatch, windows: Sequence[str]) -> Iterator[Record]:
     for item, window in zip(batch, windows or [""] * batch.size, strict=True):
         origin = window or item.offset
         place = (batch.topic, batch.partition, item.offset, parts[origin])
-        yield Record(*place, item.timestamp, item.key, item.value, window)
+        yield Record(*place, item.timestamp, item.key, item.value, window, item.headers)
         parts[origin] += 1
 
 

@@ -40,13 +40,13 @@ from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.settings import ProducerSettings
 from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
+from ottla.loading import digits
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
 from ottla.schemas.codec.json_values import check_untyped, encode
 from ottla.schemas.codec.reviewing import review_json
 from ottla.schemas.codec.second_attempt import write_again
-from ottla.streams import _digits
 
 T = TypeVar("T")
 
@@ -135,7 +135,7 @@ class SchemaDeserializer(Deserializer):
     def __init__(self, schemas: Schemas) -> None:
         super().__init__()
         self._schemas = schemas
-        self._json = JSONDeserializer(loads=_digits.decode)
+        self._json = JSONDeserializer(loads=digits.decode)
 
     def __call__(self, value: bytes, ctx: SerializationContext) -> object:
         frame = frame_of(value, ctx.headers or (), ctx.field)
@@ -189,7 +189,7 @@ class SchemaSerializer(Serializer):
 
     def __call__(self, value: object, ctx: SerializationContext) -> bytes:
         writer, is_key = self._schemas.writer, ctx.field == "key"
-        value = dict(value) if isinstance(value, _digits.RoundedFields) else value
+        value = dict(value) if isinstance(value, digits.RoundedFields) else value
         record = (ctx.topic, value, None) if is_key else (ctx.topic, None, value)
         try:
             key, content = writer.try_encode(*record) or _call(writer.encode(*record))

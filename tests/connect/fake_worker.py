@@ -33,6 +33,7 @@ class FakeWorker:
         self.publications_dropped = []
         self.offsets = []
         self.slot = {"retained_bytes": 1000}
+        self.loads = {}
         self.snapshot = {"rows": "3", "finished_at_ms": "0"}
         """How a requested snapshot ends, at once."""
         self.busy = 0
@@ -101,8 +102,8 @@ class FakeWorker:
                 if isinstance(found, TimeoutError):
                     return 200, {"error": str(found), "retriable": True}
                 return 200, {"error" if isinstance(found, str) else "positions": found}
-            if route == "slot":
-                return 200, self.slot
+            if route in {"slot", "loads"}:
+                return 200, getattr(self, route)
             return 200, {"findings": self.findings.get(route, [])}
         name, _, rest = path.removeprefix("/connectors/").partition("/")
         name = unquote(name)

@@ -2,8 +2,8 @@
 
 from quixstreams.utils.json import dumps
 
-from ottla.streams._digits import decode
-from ottla.streams.postgresql_table import Column, Table
+from ottla.loading.digits import decode
+from ottla.loading.table import Column, Table
 
 LONG = "-514607022.29239452"
 RECORD = f'{{"n":{LONG},"list":[{LONG}],"document":{{"a":{LONG}}}}}'.encode()

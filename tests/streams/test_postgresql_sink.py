@@ -13,8 +13,8 @@ pytest.importorskip("psycopg")
 
 from quixstreams.sinks import SinkBackpressureError  # noqa: E402
 
+from ottla.loading.table import Column  # noqa: E402
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
-from ottla.streams.postgresql_table import Column  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
@@ -86,7 +86,7 @@ def test_a_record_without_a_value_deletes_the_row_of_its_key(table):
         {"name": "nobody"},
         [1],
         "text",
-        {"id": 2, "unknown": 1},
+        {"id": 2, "n" * 64: 1},
         {"id": 2, "name": "\x00"},
         {"id": 2, "tags": [float("nan")]},
         (b"\xff", None),
@@ -162,6 +162,35 @@ def test_a_column_that_is_added_while_the_sink_runs_is_written(table):
         sink.add({"id": 1, "age": 7}, None, 1, [], "t", 0, 1)
         sink.flush()
     assert table.run("SELECT age FROM people") == "7"
+
+
+def test_new_field_becomes_a_column_with_its_declared_type_or_that_of_its_values(table):
+    headers = [("ottla.types", b'{"paid":"decimal(8,2)"}')]
+    with closing(PostgreSQLSink(table.address, "people")) as sink:
+        sink.add({"id": 1, "age": None, "unseen": None}, None, 1, [], "t", 0, 0)
+        sink.add({"id": 2, "age": 7, "paid": "1.5"}, None, 1, headers, "t", 0, 1)
+        sink.flush()
+    assert table.run("SELECT pg_typeof(age), age, paid FROM people ORDER BY id").split() == [
+        "bigint||",
+        "bigint|7|1.50",
+    ]
+
+
+def test_enum_gets_a_new_value(table):
+    table.run("CREATE TYPE mood AS ENUM ('ok'); ALTER TABLE people ADD mood mood, ADD past mood[]")
+    deliver(table, {"id": 1, "mood": "it's fine", "past": ["ok", "sad"]})
+    assert table.run("SELECT mood, past FROM people") == "it's fine|{ok,sad}"
+
+
+def test_integer_column_widens_for_a_larger_value(table):
+    deliver(table, {"id": 1}, {"id": 2**40})
+    assert table.run("SELECT max(id) FROM people") == str(2**40)
+
+
+def test_new_field_is_rejected_with_the_reason_if_the_table_cannot_be_altered(table):
+    table.run("CREATE ROLE guest LOGIN; GRANT ALL ON people TO guest")
+    with pytest.raises(RejectedError, match="no column 'age', and cannot be altered: must be own"):
+        deliver(table, {"id": 1, "age": 7}, user="guest")
 
 
 def test_a_missing_table_is_named(server):

@@ -13,7 +13,7 @@ from pathlib import Path
 PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
 NOT_IN_A_BROKER = {
     *("backup", "celery", "cli", "client", "connect", "django", "eventsourcing", "mirror"),
-    *("simulation", "streams", "tables", "testing", "v1"),
+    *("loading", "simulation", "streams", "tables", "testing", "v1"),
 }
 
 SMALL_ENTRIES = {

@@ -52,7 +52,7 @@ def _parse_heap(context: click.Context, parameter: click.Parameter, text: str) -
 
 @click.group
 def connect() -> None:
-    """Copy databases and other clusters into topics with Kafka Connect. Needs Java."""
+    """Copy databases and clusters into topics, and topics into PostgreSQL. Needs Java."""
 
 
 @connect.command
@@ -170,6 +170,12 @@ def up(
     help="Source: postgres://USER@HOST:PORT/DATABASE, or kafka://HOST:PORT for another cluster.",
 )
 @click.option(
+    "--to",
+    "destination",
+    metavar="URL",
+    help="Also load the tables into this PostgreSQL database, with the loader NAME-load.",
+)
+@click.option(
     "--table",
     "tables",
     metavar="[SCHEMA.]TABLE",
@@ -240,13 +246,14 @@ def up(
     help="With --replace, remove the mask of this column; can be repeated.",
 )
 @click.option(
-    "--wait", is_flag=True, help="Show the progress of a database's snapshot until it has finished."
+    "--wait", is_flag=True, help="Wait until a database's snapshot has finished, and is loaded."
 )
 @_worker_option
 def add(
     name: str,
     *,
     source: str | None,
+    destination: str | None,
     tables: Sequence[str],
     excluded_tables: Sequence[str],
     key_index: bool,
@@ -295,6 +302,9 @@ def add(
     config |= parse_configs(settings)
     if wait and config.get("connector.class") != postgres.CLASS:
         raise click.UsageError("--wait needs --from postgres://USER@HOST/DATABASE")
+    from ottla.cli.connect import load as loading  # noqa: PLC0415 -- as above
+
+    loader = None if destination is None else loading.beside(worker, name, config, destination)
     work.add(
         worker,
         name,
@@ -304,7 +314,9 @@ def add(
         append=append,
         unmasked=unmasked,
     )
-    if wait:
+    if loader is not None:
+        loading.add_loader(worker, loading.name_beside(name), loader, replace=replace, wait=wait)
+    elif wait:
         from ottla.cli.connect.snapshot import await_end  # noqa: PLC0415 -- as above
 
         await_end(worker, name)
@@ -328,6 +340,90 @@ def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool
             "--since-promotion and --replace cannot be combined; add a second connector for "
             "further topics"
         )
+
+
+@connect.command
+@_name_argument
+@click.option(
+    "--to",
+    "destination",
+    metavar="URL",
+    required=True,
+    help="Destination: postgres://USER@HOST:PORT/DATABASE.",
+)
+@click.option(
+    "--connector", metavar="NAME", help="Load all tables of this connector, also future ones."
+)
+@click.option(
+    "--topic",
+    "topics",
+    metavar="NAME",
+    multiple=True,
+    help="Load this topic, whose values have a schema or are JSON; can be repeated.",
+)
+@click.option(
+    "--key",
+    metavar="FIELD",
+    multiple=True,
+    help="Make this field the primary key of the topics' new tables; can be repeated.  [default: "
+    "one row per record, or per key if the topic is compacted]",
+)
+@click.option(
+    "--schema",
+    metavar="NAME",
+    default="",
+    help="PostgreSQL schema for new tables.  [default: that of the source's table, or public]",
+)
+@click.option(
+    "--schema-registry",
+    metavar="URL",
+    default="",
+    help="Use this registry instead of the cluster's.",
+)
+@click.option(
+    "--set",
+    "settings",
+    metavar="KEY=VALUE",
+    multiple=True,
+    help="Connector setting that overrides all others; can be repeated.",
+)
+@click.option(
+    "--replace", is_flag=True, help="Reconfigure an existing loader, keeping its position."
+)
+@click.option("--wait", is_flag=True, help="Wait until the existing records are loaded.")
+@_worker_option
+def load(
+    name: str,
+    *,
+    destination: str,
+    connector: str | None,
+    topics: Sequence[str],
+    key: Sequence[str],
+    schema: str,
+    schema_registry: str,
+    settings: Sequence[str],
+    replace: bool,
+    wait: bool,
+    worker: str,
+) -> None:
+    """Add a loader, which keeps PostgreSQL tables up to date with topics.
+
+    It creates the tables, and alters them when the source's tables or the schemas change. The
+    database's password comes from PGPASSWORD and is kept in a file that only you can read. A loader
+    is a connector, so the other commands apply to it.
+    """
+    if (connector is None) == (not topics):
+        raise click.UsageError("specify what to load: either --connector NAME or --topic NAME")
+    if key and connector is not None:
+        raise click.UsageError("--key needs --topic; the tables of a connector keep their keys")
+    from ottla.cli.connect import load as work  # noqa: PLC0415 -- only what the command needs
+
+    config = work.config_of(destination, schema=schema, key=key, registry=schema_registry)
+    if connector is None:
+        config["topics"] = ",".join(topics)
+    else:
+        config |= work.tables_of(worker, connector, config)
+    work.add_loader(worker, name, config | parse_configs(settings), replace=replace, wait=wait)
 
 
 @connect.command

@@ -16,7 +16,7 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.config.text import NotTextError, decode_text
-from ottla.connect import mirror, postgres, secrets
+from ottla.connect import loaders, mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.masks import with_earlier_masks
 from ottla.connect.plugin import PACKAGE
@@ -127,11 +127,11 @@ def add(
     folder = secrets_directory(os.environ)
     with explained():
         postgres.wal_warning_bytes(config)  # the worker does not check this setting
-        _refuse_remote_secrets(client, secrets.values_in(config))
+        refuse_remote_secrets(client, secrets.values_in(config))
         declared = client.password_keys(config.get("connector.class", ""))
     known = secrets.values_in(config, declared)
     with explained(known):
-        _refuse_remote_secrets(client, known)
+        refuse_remote_secrets(client, known)
         before = _status_if_any(client, name)
         if before is not None and not replace:
             raise ConnectError(
@@ -144,7 +144,7 @@ def add(
         config, kept_masks = with_earlier_masks(earlier, config, unmasked)
         put_away = secrets.put_away(name, config, folder, declared)
         try:
-            _check_database(client, name, put_away)
+            check_database(client, name, put_away)
             if not (since_promotion or append):
                 _check_targets(client, name, put_away, is_new=before is None)
             _submit(client, name, put_away, before, since_promotion=since_promotion)
@@ -167,7 +167,8 @@ def add(
         say(f"warning: {warning}")
 
 
-def _refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
+def refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
+    """Raise :exc:`ConnectError` if there are secrets, and the worker is on another machine."""
     if values and not client.is_here:
         raise ConnectError(
             f"the worker at {client.url} is on another machine, where anyone who reaches its API "
@@ -175,8 +176,11 @@ def _refuse_remote_secrets(client: WorkerClient, values: Sequence[str]) -> None:
         )
 
 
-def _check_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> None:
+def check_database(client: WorkerClient, name: str, config: Mapping[str, str]) -> None:
+    """Raise :exc:`ConnectError` if the worker finds problems with a source or a destination."""
     if postgres.reads_postgres(config) and (problems := client.check_database(name, config)):
+        raise ConnectError(f"{'; '.join(problems)}; nothing was changed")
+    if loaders.is_loader(config) and (problems := client.check_loader(name, config)):
         raise ConnectError(f"{'; '.join(problems)}; nothing was changed")
 
 
@@ -219,6 +223,8 @@ def _submit(
         # the settings are the same.
         _stop(client, name)
         try:
+            if loaders.is_loader(config):  # they only show its progress in the former destination
+                client.forget_offsets(name)
             client.configure(name, config)
             time.sleep(_LOOK_EVERY_S)  # or the worker logs that the next request overtook this one
         finally:
@@ -347,7 +353,7 @@ def remove(url: str, name: str, *, keep_slot: bool, yes: bool) -> None:
     known = [*secrets.values_in(config), *secrets.stored_values(folder)]
     if client.is_here:
         secrets.remove(name, folder)
-    print(f"{name} is removed; its topics remain")
+    print(f"{name} is removed; its {'tables' if loaders.is_loader(config) else 'topics'} remain")
     for sentence in left:
         say(secrets.redact(sentence, known))
 
@@ -356,6 +362,8 @@ def _stakes_of_removing(client: WorkerClient, name: str, config: Mapping[str, st
     if postgres.reads_postgres(config):
         lost = "so the changes that it has not read yet are lost; --keep-slot keeps them"
         return [f"this drops the replication slot of {name}, {lost}"]
+    if loaders.is_loader(config):  # its offsets stay in the destination
+        return []
     if not (count := len(client.offsets(name))):
         return []
     return [f"{name} forgets {counted(count, 'offset')}, so it would start over if added again"]
@@ -424,6 +432,7 @@ def _as_document(found: Report) -> dict[str, object]:
         "warnings": all_warnings(found),
         "snapshot": msgspec.to_builtins(found.snapshot),
         "slot": msgspec.to_builtins(found.slot),
+        "stopped": found.loads.stopped if found.loads else {},
         "tasks": [_task_document(task) for task in status.tasks],
     }
 

@@ -27,7 +27,7 @@ import org.apache.kafka.connect.rest.ConnectRestExtensionContext;
  * Adds Ottla's routes to the worker's REST interface.
  *
  * <p>The worker does this work because it has the connector's drivers, secrets and network. Each
- * response is {@code {"findings": [SENTENCE, ...]}}, except for the slot and the positions.
+ * response is {@code {"findings": [SENTENCE, ...]}}, except for the slot, the loads and the positions.
  */
 public final class Routes implements ConnectRestExtension {
     private final Map<String, Object> providers = new HashMap<>();
@@ -100,6 +100,30 @@ public final class Routes implements ConnectRestExtension {
         @Path("slot")
         public Map<String, Object> slot(@PathParam("name") String name) {
             return Slot.describe(resolved(name, cluster.connectorConfig(name)));
+        }
+
+        /** Returns why a loader with these settings must not be started. */
+        @PUT
+        @Path("check-loader")
+        public Map<String, List<String>> checkLoader(@PathParam("name") String name, Map<String, String> config) {
+            return findings(Loads.problems(resolved(name, config)));
+        }
+
+        @GET
+        @Path("loads")
+        public Map<String, Object> loads(@PathParam("name") String name) {
+            return Loads.describe(resolved(name, cluster.connectorConfig(name)));
+        }
+
+        /** Returns the partitions in which a loader has not reached the offsets in the body, or else the ends. */
+        @PUT
+        @Path("unloaded")
+        public Map<String, Object> unloaded(@PathParam("name") String name, Map<String, Long> ends) {
+            return positions(() -> {
+                try (LoadedTopics topics = new LoadedTopics(resolved(name, cluster.connectorConfig(name)))) {
+                    return topics.unloaded(ends);
+                }
+            });
         }
 
         /** Drops the slot and the publication of a stopped connector; returns what is left to do. */

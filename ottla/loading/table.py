@@ -1,4 +1,4 @@
-"""A table that a sink writes to: its columns, the values they take, and the statements for it.
+"""A table that is written to: its columns, the values they take, and the statements for it.
 
 Rows travel as one JSON document per statement, and PostgreSQL converts the fields to the columns'
 types. Only ``json``, ``jsonb`` and ``bytea`` need help: records hold them as text and as base64.
@@ -11,9 +11,10 @@ import json
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
-from ottla.streams._digits import exact_json
+from ottla.loading.digits import exact_json
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -31,7 +32,8 @@ SELECT attname::text, format_type(atttypid, atttypmod), coalesce(typname::text, 
   coalesce(is_array, false),
   EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'p'
           AND attnum = ANY(conkey)),
-  coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', attidentity = 'a'
+  coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', attidentity = 'a',
+  atthasdef OR attidentity <> ''
 FROM pg_attribute a LEFT JOIN (types JOIN pg_type ON oid = type)
   ON number = attnum AND type IN ('json'::regtype, 'jsonb'::regtype, 'bytea'::regtype)
 WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum"""
@@ -60,6 +62,7 @@ class Column:
     is_key: bool
     is_generated: bool
     is_identity: bool
+    has_default: bool = False
 
     @property
     def is_json(self) -> bool:
@@ -99,7 +102,7 @@ class Column:
         return value
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Table:
     """Statements take one parameter, ``$1``: :func:`as_json` of rows that have the same fields."""
 
@@ -108,10 +111,15 @@ class Table:
     columns: Mapping[str, Column]
     omitted_as_null: bool = False
 
-    @property
+    @cached_property
     def primary_key(self) -> list[str]:
         """The names of its columns."""
         return [name for name, column in self.columns.items() if column.is_key]
+
+    @cached_property
+    def without_default(self) -> list[str]:
+        """The names of the columns that PostgreSQL does not fill."""
+        return [name for name, column in self.columns.items() if not column.has_default]
 
     def row_of(self, fields: Mapping[str, object]) -> Row:
         """Return the row for a record's fields; :exc:`ValueError` if one is not a column."""
@@ -119,8 +127,9 @@ class Table:
         for name, value in fields.items():
             column = self.columns.get(name)
             if column is None:
-                raise ValueError(f"table {self.name} has no column {name!r}")
-            if (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
+                if value is not None:  # a null does not show which type to add
+                    raise ValueError(f"table {self.name} has no column {name!r}")
+            elif (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
                 row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
         return row
 
@@ -144,9 +153,9 @@ class Table:
         """
         given, same_key = self._given(names), self._same_key()
         columns = [self.columns[name] for name in names if not self.columns[name].is_generated]
-        changed = [_quoted(each.name) for each in columns if not (each.is_key or each.is_identity)]
+        changed = [quoted(each.name) for each in columns if not (each.is_key or each.is_identity)]
         changes = ", ".join(f"{name} = given.{name}" for name in changed)
-        listed = ", ".join(_quoted(each.name) for each in columns)
+        listed = ", ".join(quoted(each.name) for each in columns)
         update = f"WITH {given} UPDATE {self.name} AS t SET {changes} FROM given WHERE {same_key}"  # noqa: S608
         insert = (
             f"WITH {given} INSERT INTO {self.name} ({listed}) OVERRIDING SYSTEM VALUE "  # noqa: S608
@@ -158,7 +167,7 @@ class Table:
     def _given(self, names: Sequence[str]) -> str:
         selected, declared = [], []
         for column in map(self.columns.__getitem__, names):
-            name = _quoted(column.name)
+            name = quoted(column.name)
             as_text = "text[]" if column.is_array else "text"
             selected.append(f"{name}::{column.type} AS {name}" if column.is_json else name)
             declared.append(f"{name} {as_text if column.is_json else column.type}")
@@ -168,12 +177,12 @@ class Table:
         )
 
     def _same_key(self) -> str:
-        return " AND ".join(f"t.{name} = given.{name}" for name in map(_quoted, self.primary_key))
+        return " AND ".join(f"t.{name} = given.{name}" for name in map(quoted, self.primary_key))
 
 
 def read_table(connection: Connection, name: str) -> Table:
     """Return the table ``[SCHEMA.]NAME``, spelled exactly or as SQL would read it."""
-    exact = name if '"' in name else ".".join(map(_quoted, name.split(".", 1)))
+    exact = name if '"' in name else ".".join(map(quoted, name.split(".", 1)))
     found = None
     for spelling in (exact, exact.lower()):
         found = (
@@ -211,5 +220,6 @@ def _is_json(text: str) -> bool:
     return True
 
 
-def _quoted(name: str) -> str:
+def quoted(name: str) -> str:
+    """Return a name for a statement."""
     return '"' + name.replace('"', '""') + '"'

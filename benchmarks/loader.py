@@ -1,0 +1,133 @@
+"""The rate and the delay of ``ottla connect load``; it takes under two minutes.
+
+    python -m benchmarks.loader
+
+Three brokers, a worker and one PostgreSQL server with both databases share this machine. The rate
+is that of loading a captured table from its first row in the destination to its last. The delay is
+from a change in the source to its row in the destination, at 500 transactions per second.
+"""
+
+from __future__ import annotations
+
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import psycopg
+
+from benchmarks.machine import describe
+from compat.connect_jars import ensure_connect
+from compat.installation import ROOT
+from compat.suites.connect import worker
+from ottla.testing.cluster_processes import ClusterProcesses
+
+sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
+from database import postgres
+
+ROWS: Final = 200_000
+CHANGES_PER_S: Final = 500
+CHANGING_S: Final = 15
+RATE_GOAL: Final = 10_000
+DELAY_GOAL_S: Final = 5
+
+_PATIENCE_S: Final = 60
+_LOOK_EVERY_S: Final = 0.1
+_TABLE: Final = f"""
+CREATE TABLE orders (id bigint PRIMARY KEY, customer int, total numeric(12,2), state text,
+  note text, changed timestamptz);
+INSERT INTO orders SELECT n, n % 1000, n / 7.0, 'new', md5(n::text), now()
+  FROM generate_series(1, {ROWS}) n"""
+_LOADED: Final = """
+SELECT sum(value::bigint) FROM ottla.loads, jsonb_each_text(offsets)"""
+
+
+def _until(database: psycopg.Connection, query: str, least: int) -> float:
+    """Return the time at which a query's number has reached ``least``."""
+    deadline_s = time.monotonic() + _PATIENCE_S
+    while time.monotonic() < deadline_s:
+        with suppress(psycopg.errors.UndefinedTable):
+            if (database.execute(query).fetchall()[0][0] or 0) >= least:
+                return time.monotonic()
+        time.sleep(_LOOK_EVERY_S)
+    raise TimeoutError(f"{query} stayed below {least}")
+
+
+def _rate(destination: psycopg.Connection) -> float:
+    first_s = _until(destination, _LOADED, 1)
+    ((before,),) = destination.execute("SELECT count(*) FROM orders")
+    _until(destination, _LOADED, ROWS)
+    return float(ROWS - before) / (
+        _until(destination, "SELECT count(*) FROM orders", ROWS) - first_s
+    )
+
+
+def _delays_s(source: psycopg.Connection, destination: psycopg.Connection) -> list[float]:
+    """Change rows steadily, and sample how long the oldest unloaded change has waited."""
+    count, start_s = CHANGES_PER_S * CHANGING_S, time.monotonic()
+    changed_at_s: list[float] = []
+
+    def change() -> None:
+        for number in range(count):
+            time.sleep(max(0, start_s + number / CHANGES_PER_S - time.monotonic()))
+            source.execute("UPDATE orders SET state = 'paid' WHERE id = %s", [number + 1])
+            changed_at_s.append(time.monotonic())
+
+    oldest = "SELECT min(id) - 1 FROM orders WHERE state = 'new' AND id > %s"
+    delays_s, loaded = [], 0
+    with ThreadPoolExecutor(1) as pool:
+        changing = pool.submit(change)
+        while loaded < count and time.monotonic() < start_s + _PATIENCE_S:
+            ((loaded,),) = destination.execute(oldest, [loaded], prepare=False)
+            if loaded < len(changed_at_s):
+                delays_s.append(time.monotonic() - changed_at_s[loaded])
+            time.sleep(_LOOK_EVERY_S)
+        changing.result()
+    print(f"changes: {count / (changed_at_s[-1] - start_s):,.0f} per second")
+    return delays_s
+
+
+@contextmanager
+def _running() -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield the server's address without a database, and the environment for commands."""
+    with tempfile.TemporaryDirectory() as directory, postgres() as server:
+        server.run(f"CREATE DATABASE warehouse; {_TABLE}")
+        with (
+            ClusterProcesses() as cluster,
+            worker(cluster.kafka_bootstrap, Path(directory)) as environment,
+        ):
+            yield server.address.rpartition("/")[0], environment
+
+
+def main() -> int:
+    """Print the figures; fail if one misses its goal."""
+    ensure_connect(os.environ, print)
+    print(describe())
+    with (
+        _running() as (server, environment),
+        psycopg.connect(f"{server}/postgres", autocommit=True) as source,
+        psycopg.connect(f"{server}/warehouse", autocommit=True) as destination,
+    ):
+        for words in (
+            ("add", "shop", "--from", f"{server}/postgres", "--wait"),
+            ("load", "load", "--connector", "shop", "--to", f"{server}/warehouse"),
+        ):
+            command = [sys.executable, "-m", "ottla", "connect", *words]
+            subprocess.run(command, env=environment, check=True)
+        rate = _rate(destination)
+        print(f"loading: {rate:,.0f} rows per second (goal: {RATE_GOAL:,})")
+        delays_s = _delays_s(source, destination)
+    median_s, longest_s = statistics.median(delays_s), max(delays_s)
+    print(f"delay: median {median_s:.1f} s, longest {longest_s:.1f} s (goal: {DELAY_GOAL_S} s)")
+    return int(rate < RATE_GOAL or longest_s > DELAY_GOAL_S)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

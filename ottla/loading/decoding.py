@@ -1,0 +1,159 @@
+"""Decodes the keys and values of records, as JSON or by their schemas."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
+from ottla.client.schemas.registry import SchemaRegistry
+from ottla.config.registry_settings import parse_urls
+from ottla.connect.loaders import REGISTRY
+from ottla.loading import digits
+from ottla.loading.messages import Record, Start
+from ottla.loading.shapes import Shape, shape_in
+from ottla.record.tabular import RAW_VALUE
+from ottla.schemas import parsing
+from ottla.schemas.cache import SchemaCache
+from ottla.schemas.codec.base import Codec
+from ottla.schemas.codec.formats import codec_for
+from ottla.schemas.codec.framing import (
+    Frame,
+    Part,
+    SchemaId,
+    frame_of,
+    looks_like_json,
+    split_message_path,
+)
+from ottla.schemas.model import ResolvedSchema, SchemaType
+
+_REGISTRY_TIMEOUT_MS: Final = 3_000
+"""The other tables wait meanwhile."""
+
+
+class Row(NamedTuple):
+    """A record with its decoded value, which is ``None`` in a tombstone."""
+
+    record: Record
+    value: dict[str, Any] | None
+    shape: Shape
+
+
+class _Schema(NamedTuple):
+    resolved: ResolvedSchema
+    codec: Codec
+    shapes: dict[tuple[int, ...], Shape]
+    """By the path of a Protobuf message."""
+
+
+class Decoder:
+    """Methods raise :exc:`ValueError` for a bad record, and the errors of the schema registry."""
+
+    def __init__(self, start: Start) -> None:
+        self._start = start
+        self._schemas: SchemaCache[SchemaId, _Schema] = SchemaCache()
+
+    def row(self, record: Record) -> Row:
+        """Return a record's row. A value that is not an object is the column ``_value``."""
+        shape = shape_in(record.headers)
+        if record.value is None:
+            return Row(record, None, shape)
+        if frame := _frame(record, record.value, "value"):
+            value, shape = self._decoded(frame), self._shape(frame)
+        else:
+            try:
+                value = digits.decode(record.value)
+            except ValueError as error:
+                raise ValueError(f"its value has no schema, and is not JSON ({error})") from error
+        return Row(record, value if isinstance(value, dict) else {RAW_VALUE: value}, shape)
+
+    def key(self, record: Record) -> object:
+        """Return a key by its schema, or as a JSON object, or else as text."""
+        if record.key is None:
+            return None
+        with suppress(ValueError, NoSchemaRegistryError):  # binary keys can look framed
+            if frame := _frame(record, record.key, "key"):
+                return self._decoded(frame)
+            if record.key.startswith(b"{"):
+                return digits.decode(record.key)
+        with suppress(UnicodeDecodeError):
+            if b"\0" not in record.key:
+                return record.key.decode()
+        return f"\\x{record.key.hex()}"
+
+    def _decoded(self, frame: Frame) -> object:
+        return digits.decode(self._schema(frame.schema_id).codec.to_json(frame.body))
+
+    def _shape(self, frame: Frame) -> Shape:
+        schema = self._schema(frame.schema_id)
+        is_protobuf = schema.codec.type is SchemaType.PROTOBUF
+        path = tuple(split_message_path(frame.body)[0]) if is_protobuf else ()
+        if path not in schema.shapes:
+            with parsing.requiring_libraries():
+                from ottla.loading.schema_shapes import shape_of_schema  # noqa: PLC0415 -- an extra
+
+            version = frame.schema_id if isinstance(frame.schema_id, int) else 0
+            schema.shapes[path] = shape_of_schema(schema.resolved, path, version)
+        return schema.shapes[path]
+
+    def _schema(self, schema_id: SchemaId) -> _Schema:
+        if (schema := self._schemas.get(schema_id)) is None:
+            try:
+                resolved = asyncio.run(self._registry.resolved(schema_id))
+            except SchemaNotFoundError as error:
+                raise ValueError(f"the registry does not have its schema {schema_id}") from error
+            schema = _Schema(resolved, codec_for(resolved), {})
+            self._schemas.put_for(resolved, schema_id, schema)
+        return schema
+
+    @cached_property
+    def _registry(self) -> SchemaRegistry:
+        """The worker's credentials go only to the registry that its brokers advertise."""
+        options: dict[str, Any] = dict.fromkeys(
+            ("request_timeout_ms", "connect_timeout_ms"), _REGISTRY_TIMEOUT_MS
+        )
+        if url := self._start.config.get(REGISTRY):
+            return SchemaRegistry(url, **options)
+        kafka = self._start.kafka
+        scheme = "https" if "SSL" in kafka.get("security.protocol", "").upper() else "http"
+        urls = [
+            url if "://" in url else f"{scheme}://{url}"
+            for text in self._start.advertised_registries
+            for url in parse_urls(text).values()
+        ]
+        if not urls:
+            raise NoSchemaRegistryError(
+                "the worker found no schema registry; allow it to describe the cluster's configs, "
+                "or repeat 'ottla connect load' with --schema-registry URL --replace"
+            )
+        urls = [url for url in urls if url.startswith(f"{scheme}:")] or urls
+        return SchemaRegistry(",".join(urls), **options, **_credentials(kafka))
+
+
+def _frame(record: Record, content: bytes, part: Part) -> Frame | None:
+    if looks_like_json(content) and not record.headers:
+        return None
+    frame = frame_of(content, list(record.headers.items()), part)
+    if frame is not None and looks_like_json(content):
+        with suppress(ValueError):  # a program that transformed the record kept its headers
+            digits.decode(content)
+            return None
+    return frame
+
+
+def _credentials(kafka: dict[str, str]) -> dict[str, Any]:
+    """Return the arguments of a registry's client for the settings of a Java client."""
+    login = re.findall(
+        r'\b(username|password)="((?:[^"\\]|\\.)*)"', kafka.get("sasl.jaas.config", "")
+    )
+    found: dict[str, Any] = {name: re.sub(r"\\(.)", r"\1", text) for name, text in login}
+    if kafka.get("ssl.truststore.type") == "PEM" and "ssl.truststore.location" in kafka:
+        found["ssl_ca_location"] = ca = Path(kafka["ssl.truststore.location"])
+        if "ssl.keystore.key" in kafka:  # from 'ottla connect up --certs'
+            found["ssl_certificate_location"] = ca.with_name("client.pem")
+            found["ssl_key_location"] = ca.with_name("client-key.pem")
+    return found

@@ -1,0 +1,95 @@
+"""Decides which row of its table a record is about."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final
+
+from ottla.loading.column_types import INTEGER_BITS, type_of_value
+from ottla.loading.messages import Record
+from ottla.loading.shapes import Shape
+from ottla.loading.table import Table
+from ottla.record.tabular import KEY, OFFSET, PARTITION, TIMESTAMP
+
+EVENT_KEY: Final = (PARTITION, OFFSET)
+"""The primary key of a table in which each record is a row."""
+
+EVENT_COLUMNS: Final = {
+    PARTITION: "integer",
+    OFFSET: "bigint",
+    TIMESTAMP: "timestamp with time zone",
+    KEY: "text",
+}
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_TIMESTAMP_MS_MAX: Final = 253_402_300_799_999
+"""The end of the year 9999."""
+
+_FORMS: Final = {
+    "uuid": re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"),
+    "date": re.compile(r"[^:]*"),
+    "timestamp": re.compile(r".*:.*|-?infinity"),
+}
+
+
+def key_types(columns: Sequence[str], key: object, value: Mapping[str, Any]) -> dict[str, str]:
+    """Return the types of a new primary key, by the first row."""
+    fields = {**(key if isinstance(key, Mapping) else {KEY: ""}), **value}
+    if missing := [name for name in columns if fields.get(name) is None]:
+        raise ValueError(f"it has no field {missing[0]!r} for the primary key")
+    return {name: type_of_value(fields[name]) for name in columns}
+
+
+def fields_of_key(table: Table, key: object) -> dict[str, Any]:
+    """Return the columns of the primary key that a record's key has."""
+    columns = table.primary_key
+    if columns == [KEY] and key is not None:
+        return {KEY: _as_text(key)}
+    if isinstance(key, Mapping):
+        return {name: key[name] for name in columns if name in key}
+    return {columns[0]: key} if key is not None and len(columns) == 1 else {}
+
+
+def event_fields(table: Table, record: Record, key: object) -> dict[str, Any]:
+    """Return those of :data:`EVENT_COLUMNS` that the table has."""
+    at_ms = record.timestamp_ms
+    is_time = at_ms is not None and 0 <= at_ms <= _TIMESTAMP_MS_MAX
+    fields = {
+        PARTITION: record.partition,
+        OFFSET: record.offset,
+        TIMESTAMP: (_EPOCH + timedelta(milliseconds=at_ms or 0)).isoformat() if is_time else None,
+        KEY: None if key is None else _as_text(key),
+    }
+    return {name: value for name, value in fields.items() if name in table.columns}
+
+
+def is_current_key(shape: Shape, key: object) -> bool:
+    """Whether a key has the form that a captured table has now.
+
+    After a change of the primary key, the old keys get tombstones. PostgreSQL could convert such a
+    key, as from ``7`` to ``"7"``, and so delete a row that exists.
+    """
+    if not isinstance(key, Mapping) or key.keys() != set(shape.key):
+        return False
+    types = shape.types
+    return all(_has_form(types[name], value) for name, value in key.items())
+
+
+def _has_form(kind: str, value: object) -> bool:
+    if kind in INTEGER_BITS:
+        return type(value) is int
+    if kind in {"boolean", "real", "double precision"} or kind.endswith("[]"):
+        return True
+    if not isinstance(value, str):
+        return False
+    if scale := re.fullmatch(r"numeric\(\d+,(\d+)\)", kind):
+        return value == "NaN" or len(value.partition(".")[2]) == int(scale[1])
+    form = _FORMS.get(re.split(r"\W", kind)[0])
+    return form is None or form.fullmatch(value) is not None
+
+
+def _as_text(key: object) -> str:
+    return key if isinstance(key, str) else json.dumps(key, sort_keys=True, ensure_ascii=False)

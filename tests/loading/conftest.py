@@ -1,0 +1,174 @@
+"""A loader with a real destination, and in place of its task a consumer of topics in memory."""
+
+import json
+import sys
+from collections import defaultdict
+from itertools import count
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from ottla.connect import loaders
+from ottla.loading.loader import RETRY_S, Loader
+from ottla.loading.messages import Batch, Record, Start, Topic
+from ottla.record.captured_tables import TABLES_TOPIC
+
+sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
+from database import NotAvailableError, postgres
+
+DAY_MS = 86_400_000
+_NUMBERS = count()
+
+
+class Task:
+    """Reads, seeks and pauses as ``LoaderTask.java`` does. Topics have two partitions."""
+
+    def __init__(self, address):
+        self.address = address
+        self.connection = psycopg.connect(address, autocommit=True)
+        self.sql = self.connection.execute
+        self.logs = defaultdict(list)
+        self.topics = {}
+        self.loader = None
+        self.now_s = 0.0
+
+    def start(self, *, name="load", connector="", registry="", **options):
+        """Start another loader, whose consumer knows nothing."""
+        self.stop()
+        config = loaders.destination_config(self.address, {}, registry=registry, **options)
+        if connector:
+            source = {"connector.class": "ottla.connect.PostgresSource", "topic.prefix": connector}
+            config |= loaders.tables_config(connector, source, config)
+        self.loader = Loader(Start(config={"name": name, **config}), lambda: self.now_s)
+        self.assigned, self.positions, self.paused = None, defaultdict(int), []
+        return self
+
+    def stop(self):
+        if self.loader is not None:
+            self.loader.close()
+
+    def create(self, topic, policy="delete"):
+        self.logs[topic, 0], self.logs[topic, 1] = [], []
+        self.topics[topic] = Topic(
+            id=str(next(_NUMBERS)),
+            partitions=[0, 1],
+            cleanup_policy=policy,
+            delete_retention_ms=DAY_MS,
+        )
+
+    def send(self, topic, value, key=None, headers=(), partition=0):
+        if topic not in self.topics:
+            self.create(topic, "compact" if topic.startswith("shop.") else "delete")
+        log, headers = self.logs[topic, partition], dict(headers)
+        log.append(Record(topic, partition, len(log), 1000, _bytes(key), _bytes(value), headers))
+
+    def run(self, poll_records=1000):
+        """Poll until the loader has had time to retry, and nothing more can be read."""
+        for _ in range(2):
+            self.now_s += RETRY_S
+            while self._poll(poll_records):
+                pass
+        return self
+
+    def _poll(self, poll_records):
+        records = []
+        for (topic, partition), log in self.logs.items():
+            if topic not in self.paused:
+                taken = log[self.positions[topic, partition] :][: poll_records - len(records)]
+                self.positions[topic, partition] += len(taken)
+                records += taken
+        assignment = None if self.assigned == self.topics else dict(self.topics)
+        self.assigned = dict(self.topics)
+        reply = self.loader.load(Batch(assignment=assignment, records=records))
+        self.paused = reply.paused
+        self.positions.update({(each.topic, each.partition): each.offset for each in reply.seek})
+        return records or reply.seek
+
+    def rows(self, table, columns="*"):
+        return self.sql(f"SELECT {columns} FROM {table} ORDER BY 1").fetchall()
+
+    def columns(self, table):
+        """Return the definition of a table, with a star for the primary key."""
+        query = """SELECT string_agg(attname
+            || CASE WHEN attnum = ANY(conkey) THEN '* ' ELSE ' ' END
+            || format_type(atttypid, atttypmod), ', ' ORDER BY attnum)
+            FROM pg_attribute JOIN pg_constraint ON conrelid = attrelid AND contype = 'p'
+            WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped"""
+        return self.sql(query, [table]).fetchone()[0]
+
+    def problems(self):
+        return dict(self.sql("SELECT topic, problem FROM ottla.loads WHERE problem IS NOT NULL"))
+
+
+class Captured:
+    """One version of a table of the connector ``shop``; a column is ``NUMBER NAME TYPE``."""
+
+    def __init__(self, task, version, *columns, key=("id",), name="users"):
+        self.task, self.topic, self.key = task, f"shop.public.{name}", key
+        parts = [each.split(maxsplit=2) for each in columns]
+        self.names = [name for _, name, _ in parts]
+        self.shape = {
+            "schema": "public",
+            "name": name,
+            "version": version,
+            "key": key,
+            "columns": [[int(number), name, kind] for number, name, kind in parts],
+        }
+
+    def describe(self, current_from=None):
+        columns = [
+            dict(zip(("number", "name", "type"), each, strict=True))
+            for each in self.shape["columns"]
+        ]
+        description = self.shape | {
+            "connector": "shop",
+            "table": self.shape["name"],
+            "columns": columns,
+            "current_from": current_from,
+            "has_all_rows": True,
+            "is_copying": False,
+        }
+        if self.topic not in self.task.topics:
+            self.task.create(self.topic, "compact")
+        self.task.send(TABLES_TOPIC, description, {"topic": self.topic})
+        return self
+
+    def write(self, *values, partition=0, **more):
+        row = dict(zip(self.names, values, strict=True))
+        header = {"ottla.table": _bytes(self.shape | more)}
+        self.task.send(self.topic, row, {name: row[name] for name in self.key}, header, partition)
+        return self
+
+    def delete(self, partition=0, **key):
+        self.task.send(self.topic, None, key, partition=partition)
+        return self
+
+
+def _bytes(value):
+    return value if value is None or isinstance(value, bytes) else json.dumps(value).encode()
+
+
+@pytest.fixture(scope="session")
+def server():
+    try:
+        with postgres() as running:
+            yield running
+    except NotAvailableError as error:
+        pytest.skip(str(error))
+
+
+@pytest.fixture
+def task(server):
+    task = Task(server.address)
+    with task.connection:
+        task.sql("DROP SCHEMA IF EXISTS ottla, public, other CASCADE; CREATE SCHEMA public")
+        yield task
+        task.stop()
+
+
+@pytest.fixture
+def captured(task):
+    """Starts a loader for the connector ``shop``, and makes versions of its tables."""
+    task.start(connector="shop")
+    return lambda *arguments, **options: Captured(task, *arguments, **options)

@@ -1,0 +1,156 @@
+"""The commands that docs/warehouse.md begins with work word for word; only the ports differ.
+
+The other tests continue with the same cluster, worker and databases.
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import psycopg
+import pytest
+
+from compat.connect_jars import ensure_connect
+from compat.verdict import NotAvailableError
+from ottla.connect.jars import cache_directory
+from tests.docs.test_tour import reserve_ports
+from tests.docs.test_tutorial import Terminal, is_as_shown
+from tests.polling import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(300)]
+
+PAGE = Path(__file__).parents[2] / "docs" / "warehouse.md"
+PATIENCE_S = 120
+
+
+class Reader:
+    """Has typed the page's commands."""
+
+    def __init__(self, server, home, held):
+        self.server, self.home = server, home
+        grpc, kafka, http, self.port = reserve_ports(10, held)[::3]
+        self.environment = {
+            "HOME": str(home),
+            "XDG_CACHE_HOME": str(cache_directory(os.environ).parents[1]),
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PGPORT": str(urlsplit(server.address).port),
+            "PGPASSWORD": "open sesame",
+            "OTTLA_BOOTSTRAP": f"127.0.0.1:{grpc}",
+            "OTTLA_KAFKA_BOOTSTRAP": f"127.0.0.1:{kafka}",
+            "OTTLA_CONNECT_WORKER": f"http://127.0.0.1:{self.port}",
+            "OTTLA_GRPC_LISTEN": f"127.0.0.1:{grpc}",
+            "OTTLA_LISTENERS": f"PLAINTEXT://127.0.0.1:{kafka}",
+            "OTTLA_HTTP_LISTEN": f"127.0.0.1:{http}",
+        }
+        self.store, self.warehouse = (
+            held.enter_context(psycopg.connect(server.address, dbname=name, autocommit=True))
+            for name in ("store", "warehouse")
+        )
+
+    def start(self, command, held):
+        terminal = held.enter_context(closing(Terminal(self.home, self.environment)))
+        terminal.type(command)
+        wait_until(lambda: "Ctrl-C" in terminal.printed(), terminal.printed, timeout_s=PATIENCE_S)
+
+    def run(self, command, status=0):
+        options = {"cwd": self.home, "env": self.environment, "text": True}
+        done = subprocess.run(["bash", "-c", command], capture_output=True, check=False, **options)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def until_equal(self, table):
+        def content(database):
+            try:
+                rows = database.execute(f"SELECT to_jsonb(t) FROM {table} t ORDER BY t::text")
+            except psycopg.errors.UndefinedTable:
+                return None
+            return [each.name for each in database.execute(f"TABLE {table}").description], [*rows]
+
+        wait_until(
+            lambda: content(self.warehouse) == content(self.store),
+            lambda: f"{content(self.warehouse)}\n{self.run('ottla connect list')}",
+            timeout_s=PATIENCE_S,
+            interval_s=0.5,
+        )
+
+
+@pytest.fixture(scope="module")
+def reader(server, tmp_path_factory):
+    try:
+        ensure_connect(os.environ, print)
+    except NotAvailableError as error:
+        pytest.skip(str(error))
+    server.run("""CREATE ROLE ann SUPERUSER LOGIN; CREATE DATABASE store; CREATE DATABASE warehouse;
+        \\c store
+        CREATE TYPE plan AS ENUM ('free');
+        CREATE TABLE users (id int PRIMARY KEY, name varchar(9), plan plan, paid numeric(8,2),
+            seen timestamptz, tags text[], extra jsonb, photo bytea);
+        INSERT INTO users SELECT n, 'ann', 'free', 1.5, now(), '{a}', '{"a": 1}', 'x'
+            FROM generate_series(1, 100) n;
+        CREATE TABLE empty (id int PRIMARY KEY)""")
+    (_, commands), (_, shown), *_ = re.findall(r"```(\w+)\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    brokers, worker, copy = commands.splitlines()
+    with ExitStack() as held:
+        reader = Reader(server, tmp_path_factory.mktemp("reader"), held)
+        reader.start(brokers, held)
+        reader.start(f"{worker} --port {reader.port}", held)
+        printed = reader.run(copy)
+        assert is_as_shown(printed, f"{shown}..."), printed
+        counts = "SELECT (SELECT count(*) FROM users), (SELECT count(*) FROM empty)"
+        reader.counts = reader.warehouse.execute(counts).fetchone()
+        yield reader
+
+
+def test_tables_are_loaded_when_the_last_command_ends(reader):
+    assert reader.counts == (100, 0)
+    reader.until_equal("users")
+
+
+def test_password_is_neither_shown_nor_stored_in_the_settings(reader):
+    described = json.loads(reader.run("ottla connect describe shop-load --json"))
+
+    assert described["config"]["database.password"].startswith("${directory:")
+
+
+def test_copies_follow_migrations(reader):
+    reader.store.execute("ALTER TYPE plan ADD VALUE 'gold'")
+    reader.store.execute("""
+        ALTER TABLE users ADD age int DEFAULT 7, DROP tags, ALTER id TYPE bigint;
+        ALTER TABLE users RENAME name TO nick;
+        UPDATE users SET plan = 'gold' WHERE id < 5;
+        CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)""")
+    reader.until_equal("users")
+    reader.until_equal("orders")
+
+    reader.store.execute("TRUNCATE orders")
+    reader.warehouse.execute("DROP TABLE users")
+
+    reader.until_equal("orders")
+    reader.until_equal("users")
+
+
+def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):
+    fields = [{"name": "id", "type": "int"}, {"name": "note", "type": "string"}]
+    schema = {"type": "record", "name": "Note", "fields": fields}
+    (reader.home / "note.avsc").write_text(json.dumps(schema))
+    reader.run("ottla schema register notes-value note.avsc")
+    reader.run("""echo '{"id": 1, "note": "a"}' | ottla produce notes""")
+    load = "ottla connect load events --key id --to postgres://ann@localhost/warehouse --wait"
+    assert "there is no topic nots" in reader.run(f"{load} --topic nots", status=1)
+
+    reader.run(f"{load} --topic notes")
+
+    assert reader.warehouse.execute("TABLE notes").fetchall() == [(1, "a")]
+
+    reader.run("""echo '{"id": 2, "note": "\\u0000"}' | ottla produce notes""")
+
+    def listed():
+        return reader.run("ottla connect list")
+
+    wait_until(lambda: "stopped loading topic notes" in listed(), listed, timeout_s=PATIENCE_S)
+    assert "tables remain" in reader.run("ottla connect remove events")
