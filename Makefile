@@ -213,7 +213,7 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 setup-streams: $(STREAMS) ## make .venv-streams with Quix Streams
 
 smoke-streams: $(STREAMS) ## the quick tests of ottla.streams
-	@.venv-streams/bin/python -m pytest -q --no-skips $(patsubst %,tests/streams/test_%.py,connection digits windows)
+	@.venv-streams/bin/python -m pytest -q --no-skips -m 'not slow' $(patsubst %,tests/streams/test_%.py,generated join_keys connection digits windows)
 
 .PHONY: django
 django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks

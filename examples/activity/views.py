@@ -12,10 +12,9 @@ users = app.dataframe(app.topic("users"))  # key: the user, value: {"country": "
 views = app.dataframe(app.topic("views"))  # key: the user, value: {"page": "/home"}
 
 # Each view gets the fields that its user had at that time.
-views = views.join_asof(users)
+views = views.join_table(users)
 
-# Windows last a minute, and accept views that are up to an hour late, as after a failover.
-minutes = views.group_by("country").tumbling_window(timedelta(minutes=1), timedelta(hours=1))
+minutes = views.group_by("country").tumbling_window(timedelta(minutes=1))
 
 # Each change of a count is a record. The last one for a key and a "start" has the total.
 counts = minutes.count().current()

@@ -66,17 +66,29 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "quixstreams for ottla.streams": {
         "quixstreams:Application": (
-            "_assign_partitions _consumer _dataframe_registry _get_topic_manager _producer "
-            "_sink_manager _state_manager _topic_manager _topic_manager_factory"
+            "_assign_partitions _consumer _dataframe_registry _get_topic_manager "
+            "_on_processing_error _processing_context _producer _run_tracker _sink_manager "
+            "_state_manager _topic_manager _topic_manager_factory"
         ),
-        "quixstreams.core.stream:TransformFunction": "_resolve_branching",
+        "quixstreams.core.stream:StreamFunction": "_resolve_branching",
+        "quixstreams.dataframe:StreamingDataFrame": (
+            "_processing_context _produce _producer _registry _topic_manager"
+        ),
+        "quixstreams.dataframe.joins.base:Join": (
+            "_get_transaction _how _merger _prepare_join _register_store"
+        ),
+        "quixstreams.dataframe.joins.join_interval:IntervalJoin": "_backward_ms _forward_ms",
+        "quixstreams.dataframe.windows.definitions:WindowDefinition": "_create_window",
         "quixstreams.dataframe.windows.session:SessionWindow": "_grace_ms _inactivity_gap_ms",
+        "quixstreams.dataframe.windows.sliding:SlidingWindow": "_expired_windows",
         "quixstreams.dataframe.windows.time_based:FixedTimeWindow": (
             "_duration_ms _grace_ms _step_ms"
         ),
+        "quixstreams.dataframe.windows.time_based:TimeWindow": "_dataframe _on_late",
         "quixstreams.models:Topic": "_key_deserializer",
         "quixstreams.models:TopicManager": (
-            "_auto_create_topics _create_timeout _get_or_create_broker_topic"
+            "_auto_create_topics _consumer_group _create_timeout _format_nested_name "
+            "_get_or_create_broker_topic"
         ),
         "quixstreams.sinks:BatchingSink": "_batches",
     },

@@ -6,7 +6,9 @@ Read its source in this order:
 
 * ``application.py``, with ``connection.py``, ``topics.py`` and ``instance.py``: what differs from
   Quix Streams.
-* ``windows.py`` and ``progress.py``: windows that close on time.
+* ``progress.py``, ``stages.py`` and ``topology.py``: how a step learns that it has all records.
+* ``windows.py`` with ``history.py``, and ``joins.py`` with ``join_keys.py``: those steps.
+  ``frame.py`` puts them into streams, and ``set_aside.py`` takes the records that they leave out.
 * ``checkpoints.py`` and ``replay.py``: state that matches its offsets, and reprocessing.
 * ``retrying_sink.py``: the base of the sinks. ``webhook.py`` is a short example.
 """

@@ -13,9 +13,6 @@ from typing import Any, Final
 
 from confluent_kafka import TopicPartition
 from quixstreams import Application as QuixApplication
-from quixstreams.dataframe import StreamingDataFrame
-from quixstreams.dataframe.windows.session import SessionWindow
-from quixstreams.dataframe.windows.time_based import FixedTimeWindow
 from quixstreams.kafka import ConnectionConfig, Producer
 from quixstreams.models import (
     JSONSerializer,
@@ -32,9 +29,9 @@ from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
 from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
+from ottla.streams.frame import Frame, Window
 from ottla.streams.instance import take_instance
 from ottla.streams.producer import CheckedProducer
-from ottla.streams.progress import Progress
 from ottla.streams.replay import Replay
 from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
@@ -44,7 +41,7 @@ from ottla.streams.schemas import (
     SchemaSerializer,
 )
 from ottla.streams.topics import ClusterTopics, with_key_index
-from ottla.streams.windows import WindowCloser, times_of
+from ottla.streams.topology import Topology
 
 DEFAULTS: Final[dict[str, Any]] = {
     "processing_guarantee": "exactly-once",
@@ -95,7 +92,6 @@ class Application(QuixApplication):
         chosen = load_profile(profile) if broker_address is None else None
         if not isinstance(broker_address, ConnectionConfig):
             broker_address = connection(broker_address, profile)
-        self._closes_windows = False
         parent = state_dir or default_data_directory(os.environ) / "streams"
         self._instance = take_instance(Path(parent), consumer_group)
         super().__init__(
@@ -115,6 +111,8 @@ class Application(QuixApplication):
         self._json = CheckedJSONSerializer()
         self._replay = Replay()
         self._checkpointer: Checkpointer | None = None
+        self._topology = Topology(self, SchemaDeserializer(self._schemas), self._replay)
+        self._dataframe_registry.topology = self._topology  # where each Frame finds it
 
     @property
     def schema_registry(self) -> SchemaRegistryClientConfig:
@@ -163,18 +161,24 @@ class Application(QuixApplication):
             return super().get_producer(transactional=True)
         return CheckedProducer(self.config.broker_address, self.config.producer_extra_config)
 
-    def final(self, window: FixedTimeWindow | SessionWindow) -> StreamingDataFrame:
-        """Return the results of a window when its time is over, also if nothing more comes.
+    def dataframe(self, topic: Topic | None = None, source: Any = None) -> Frame:
+        """Return the stream of a topic's records, or of a source's."""
+        if source is not None:
+            topic = self.add_source(source, topic)
+        if topic is None:
+            raise ValueError("a dataframe has no input; specify a topic or a source")
+        frame = Frame(
+            topic,
+            topic_manager=self._topic_manager,
+            processing_context=self._processing_context,
+            registry=self._dataframe_registry,
+        )
+        self._dataframe_registry.register_root(frame)
+        return frame
 
-        Use it instead of ``window.final()``.
-        """
-        times_of(window)  # or it is refused
-        frame = window.final()
-        closer = WindowCloser(window, frame, lambda: self._progress.until_ms)
-        frame.stream.func = closer
-        self._closes_windows = True
-        self._dataframe_registry.register_periodic_task(closer.close_what_is_due)
-        return frame.update(partial(self._replay.on_window, f"{frame.stream_id}/{window.name}"))
+    def final(self, window: Window) -> Frame:
+        """Return one result per window; the same as ``window.final()``."""
+        return window.final()
 
     def run(self, *arguments: Any, **settings: Any) -> list[dict[str, Any]]:
         """Process records until stopped."""
@@ -184,21 +188,8 @@ class Application(QuixApplication):
         if self._state_manager.stores and self._checkpointer is None:
             self._checkpointer = Checkpointer(self, self._instance.directory, self._replay)
             self._replay.attach(self)
-        self._progress = Progress(
-            self.config.broker_address.as_librdkafka_dict(),
-            self.config.consumer_group,
-            [
-                (topic.name, topic.broker_config.num_partitions)
-                for topic in self._dataframe_registry.consumer_topics
-            ],
-        )
-        if self._closes_windows:
-            self._progress.start()
-        try:
+        with self._topology.running():
             results: list[dict[str, Any]] = super().run(*arguments, **settings)
-        finally:
-            if self._closes_windows:
-                self._progress.stop()
         return results
 
     def _assign_partitions(self, topic_partitions: list[TopicPartition]) -> None:

@@ -5,7 +5,7 @@ if it was written before, and if no later result can depend on the order of read
 
 * The result of an input record before the chosen offset, until a later record has changed the same
   state. Records of a repartition topic arrive in any order, so their results are all written.
-* The result of ``app.final`` for a window that had been closed, and that ends before the time.
+* The final result of a window that had been closed, and that ends before the time.
 """
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
@@ -73,7 +73,7 @@ class Replay:
                 self._end(each.topic, each.partition)
 
     def on_window(self, name: str, result: Mapping[str, Any]) -> None:
-        """Take a result of ``app.final``, before it is passed on."""
+        """Take the final result of a window, before it is passed on."""
         position, end_ms = Position("closed", name, message_context().partition), result["end"]
         self.closed[position] = max(end_ms, self.closed.get(position, 0))
         is_old = position.key in self._withheld and end_ms <= self._withheld[position.key]

@@ -50,6 +50,15 @@ def with_key_index(config: TopicConfig | None) -> TopicConfig:
     return replace(config, extra_config=settings)
 
 
+def own_topic(manager: TopicManager, purpose: str, *, is_compacted: bool = False) -> Topic:
+    """Return the topic ``PURPOSE__GROUP``, which has one partition."""
+    name = f"{purpose}__{manager._consumer_group}"
+    settings = {"cleanup.policy": "compact"} if is_compacted else {}
+    return manager.topics.get(name) or manager.topic(
+        name, create_config=_copied(TopicConfig(1, _AS_THE_CLUSTER_DOES, settings))
+    )
+
+
 def _copied(config: TopicConfig) -> TopicConfig:
     """Return the settings of an internal topic, which must take whatever passes through it."""
     settings = {"max.message.bytes": str(BATCH_BYTES_MAX), **config.extra_config}

@@ -156,7 +156,9 @@ async def _with_state(
         _repeated_results(from_ms, sorted(topics["output"])),
     ]
     if from_ms is not None and topics["repartition"]:
-        stakes.append("after a group_by, earlier results are repeated too, except for app.final")
+        stakes.append(
+            "after a group_by, earlier results are repeated too, except for final windows"
+        )
     return plan._replace(stakes=stakes, deleted=deleted)
 
 
