@@ -561,7 +561,8 @@ ROWS: Final = {
                 "> 0",
                 "5m",
                 CRITICAL,
-                "a connector has failed, cannot query its database, or has lost its slot",
+                "a connector has failed, cannot query its database, has lost its slot, or has "
+                "stopped loading a table",
                 "`ottla connect list` gives the reason",
             ),
         ),

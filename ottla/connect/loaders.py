@@ -111,7 +111,7 @@ def tables_config(
     if source.get("connector.class") != postgres.CLASS:
         raise ConnectError(
             f"connector {name} does not copy a PostgreSQL database, so it has no tables; load its "
-            "topics with 'ottla connect load' and --topic"
+            "topics with a separate loader and --topic"
         )
     place = ("database.hostname", "database.port", "database.dbname")
     is_apart = _SCHEMA in loader and "table.include.list" in source

@@ -14,7 +14,7 @@ from ottla.connect.reports import Report, reports_for_checks
 
 _OF_CONNECTORS: Final[Mapping[str, tuple[str, Callable[[Report], int | None]]]] = {
     "ottla_connect_is_failing": (
-        "Whether the connector has failed, cannot query its database, or has lost its slot",
+        "Whether the connector has failed, lost its database or slot, or stopped loading a table",
         lambda each: not FAILURES.isdisjoint(problems_of(each)),
     ),
     "ottla_connect_retained_wal_bytes": (

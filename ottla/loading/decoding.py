@@ -128,7 +128,7 @@ class Decoder:
         if not urls:
             raise NoSchemaRegistryError(
                 "the worker found no schema registry; allow it to describe the cluster's configs, "
-                "or repeat 'ottla connect load' with --schema-registry URL --replace"
+                "or add the loader again with --replace and --schema-registry URL"
             )
         urls = [url for url in urls if url.startswith(f"{scheme}:")] or urls
         return SchemaRegistry(",".join(urls), **options, **_credentials(kafka))

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 NAME_BYTES_MAX: Final = 63
 """PostgreSQL would truncate a longer name."""
 
-_TYPE_NAME: Final = re.compile(r"[a-z][a-z0-9 ]*(\(\d+(,-?\d+)?\))?[a-z ]*(\[\])?")
+_TYPE_NAME: Final = re.compile(r"[a-z][a-z0-9_ ]*(\(\d+(,-?\d+)?\))?[a-z ]*(\[\])?")
 
 _ENUMS: Final = """
 SELECT attname::text, e.oid::regtype::text,

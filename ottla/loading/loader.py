@@ -43,7 +43,7 @@ _SESSION: Final = (
     "SET jit = off",
 )
 _CONNECTION: Final = {
-    "application_name": "ottla connect load",
+    "application_name": "ottla-loader",
     "client_encoding": "UTF8",
     "connect_timeout": 10,
     "keepalives_idle": 10,
@@ -187,8 +187,6 @@ class Loader:
                 f"its table cannot be changed: {reason_of(error)}; loading continues when you "
                 "have removed that cause in the destination",
             )
-        except Exception as error:  # noqa: BLE001 -- a format's library has failed for one record
-            self._stop(name, f"its next records cannot be decoded: {error!r:.500}")
 
     def _stop(self, name: str, problem: str) -> None:
         self._followed.pop(name, None)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from datetime import date, time, timedelta
 from decimal import Decimal
 from typing import Any, Final
+
+from referencing.exceptions import Unresolvable
 
 from ottla.loading.shapes import Field, Shape
 from ottla.record.tabular import RAW_VALUE
@@ -126,8 +129,9 @@ def _json_branches(node: Any, resolver: Any, depth: int = 0) -> Iterator[tuple[A
         return
     yield node, resolver
     if "$ref" in node:
-        found = resolver.lookup(node["$ref"])
-        yield from _json_branches(found.contents, found.resolver, depth + 1)
+        with suppress(Unresolvable):  # the values then decide
+            found = resolver.lookup(node["$ref"])
+            yield from _json_branches(found.contents, found.resolver, depth + 1)
     for word in ("allOf", "anyOf", "oneOf"):
         for each in node.get(word, ()):
             yield from _json_branches(each, resolver, depth + 1)

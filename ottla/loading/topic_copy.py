@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 from psycopg import Connection
@@ -21,6 +21,9 @@ from ottla.loading.shapes import TABLE_HEADER, Shape, shape_of_table
 from ottla.loading.table import Table, read_table
 from ottla.record.captured_tables import CapturedTable
 from ottla.record.tabular import KEY
+
+_UNFOLLOWED_MIN_MS: Final = 300_000
+"""The ledger notes only once per minute that a topic is followed."""
 
 
 class StoppedError(Exception):
@@ -57,7 +60,7 @@ class TopicCopy:
                 self.connection.execute(f"DELETE FROM {entry.table}")  # noqa: S608 -- quoted
                 entry = replace(entry, offsets={})
                 self.ledger.store(self.name, entry)
-                self.ledger.note_followed([self.name])
+            self.ledger.note_followed([self.name])
         self.offsets = entry.offsets
         table = self.description
         if table is not None and table.key and not table.is_dropped and table.problem is None:
@@ -65,7 +68,8 @@ class TopicCopy:
 
     def may_miss_deletions(self, entry: Entry) -> bool:
         """Whether compaction may have removed unread tombstones, so the table must be reloaded."""
-        is_late = entry.problem is None and entry.unfollowed_ms > self.topic.delete_retention_ms
+        allowed_ms = max(self.topic.delete_retention_ms, _UNFOLLOWED_MIN_MS)
+        is_late = entry.problem is None and entry.unfollowed_ms > allowed_ms
         is_whole = entry.shape.is_captured and self.topic.cleanup_policy == "compact"
         return is_late and is_whole and bool(entry.offsets)
 

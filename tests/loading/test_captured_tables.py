@@ -143,6 +143,14 @@ def test_table_is_loaded_again_if_tombstones_may_have_expired(task, captured):
     assert task.start(connector="shop").run().rows("users") == [(2, "bea")]
 
 
+def test_short_retention_of_tombstones_does_not_reload_a_table_that_is_followed(task, captured):
+    users = captured(1, *USERS).write(1, "ann")
+    task.topics[users.topic].delete_retention_ms = 0
+    task.run().sql("UPDATE users SET name = 'kept'")
+
+    assert task.run().rows("users") == [(1, "kept")]
+
+
 @pytest.mark.parametrize("seed", range(8))
 def test_copy_equals_its_source_after_random_migrations_and_from_the_start(task, captured, seed):
     chance = random.Random(seed)

@@ -26,6 +26,32 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(300
 
 PAGE = Path(__file__).parents[2] / "docs" / "warehouse.md"
 PATIENCE_S = 120
+TYPES = {
+    "real": "NaN",
+    "float8": "5e-324",
+    "numeric": "1e-30",
+    "money": "92233720368547758.07",
+    "char(4)": "a",
+    "date": "0044-03-15 BC",
+    "timestamp(3)": "2026-03-29 02:30:00.12",
+    "timestamptz": "infinity",
+    "time": "24:00",
+    "timetz": "02:30+02",
+    "interval day to second(3)": "-1 day 00:00:00.001",
+    "json": "null",
+    "jsonb[]": '{"[1.10]",NULL}',
+    "bytea[]": r'{"\\x0001"}',
+    "int[]": "{{1,2},{3,NULL}}",
+    "varchar(3)[]": "[0:0]={a}",
+    "bit(3)": "101",
+    "varbit": "1",
+    "inet": "10.0.0.1/8",
+    "int4range": "[1,5)",
+    "point": "(1,2)",
+    "tsvector": "a b",
+    "xml": "<a/>",
+    "pg_lsn": "1/2",
+}
 
 
 class Reader:
@@ -132,6 +158,41 @@ def test_copies_follow_migrations(reader):
 
     reader.until_equal("orders")
     reader.until_equal("users")
+
+
+def test_types_and_odd_names_arrive_unchanged(reader):
+    table, numbered = '"Odd one"."a ""b"" %s"', list(enumerate(TYPES.items()))
+    columns = ", ".join(f'"C {number}" {kind}' for number, (kind, _) in numbered)
+    reader.store.execute(
+        f'CREATE SCHEMA "Odd one"; CREATE TABLE {table} (id int PRIMARY KEY, {columns})'
+    )
+    values = ", ".join(f"'{text}'" for text in TYPES.values())
+    for number in (1, 2):  # the first row is copied with the table, and the second is a change
+        reader.store.execute(f"INSERT INTO {table} VALUES ({number}, {values})")
+        reader.until_equal(table)
+
+    query = f"""SELECT format_type(atttypid, atttypmod) FROM pg_attribute
+        WHERE attrelid = '{table}'::regclass ORDER BY attnum"""
+    assert reader.warehouse.execute(query).fetchall() == reader.store.execute(query).fetchall()
+
+
+def test_paused_loader_catches_up_when_it_is_resumed(reader):
+    reader.run("ottla connect pause shop-load")
+    wait_until(lambda: "paused" in reader.run("ottla connect list"), str, timeout_s=PATIENCE_S)
+    reader.store.execute("INSERT INTO empty VALUES (1)")
+    reader.run("ottla connect resume shop-load")
+
+    reader.until_equal("empty")
+
+
+def test_loader_is_moved_to_another_destination(reader):
+    reader.server.run("CREATE DATABASE one; CREATE DATABASE two")
+    for name in ("one", "two"):
+        destination = f"--to postgres://ann@localhost/{name} --schema copies"
+        reader.run(f"ottla connect load moved --connector shop {destination} --replace --wait")
+
+        assert reader.server.run(f"\\c {name}\nSELECT count(*) FROM copies.users") == "100"
+    reader.run("ottla connect remove moved")
 
 
 def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):

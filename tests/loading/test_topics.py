@@ -101,7 +101,7 @@ def test_loader_continues_from_the_offsets_of_a_destination_that_went_back(task)
     task.start(key=["id"]).run()
     task.sql("""DELETE FROM t; UPDATE ottla.loads SET offsets = '{}';
         SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
-        WHERE application_name = 'ottla connect load'""")
+        WHERE application_name = 'ottla-loader'""")
     task.send("t", {"id": 2})
 
     assert task.run().rows("t") == [(1,), (2,)]

@@ -63,6 +63,7 @@ FOUND_BY_CONVENTION = {
     "ottla.__main__",
     "ottla.django.apps",
     "ottla.django.management.commands.ottla_worker",
+    "ottla.loading.__main__",
 }
 
 

@@ -276,10 +276,7 @@ def add(
     """
     _check_source(source, has_file=config_file is not None)
     _check_return(topics, since_promotion=since_promotion, replace=replace)
-    if (tables or topics or groups) and source is None:
-        raise click.UsageError("--table, --topic and --group need --from")
-    if excluded_tables and source is None:
-        raise click.UsageError("--exclude-table needs --from")
+    _check_selection(source, [*tables, *topics, *groups], excluded_tables)
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     config: dict[str, str] = {}
@@ -330,6 +327,13 @@ def _check_source(source: str | None, *, has_file: bool) -> None:
         )
     if source is not None and has_file and not mirror.is_kafka(source):
         raise click.UsageError("--from and --config cannot be combined for a database")
+
+
+def _check_selection(source: str | None, chosen: Sequence[str], excluded: Sequence[str]) -> None:
+    if chosen and source is None:
+        raise click.UsageError("--table, --topic and --group need --from")
+    if excluded and source is None:
+        raise click.UsageError("--exclude-table needs --from")
 
 
 def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool) -> None:

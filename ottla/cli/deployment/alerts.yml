@@ -344,7 +344,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A connector has failed, cannot query its database, or has lost its slot."
+          summary: "A connector has failed, cannot query its database, has lost its slot, or has stopped loading a table."
           description: "`ottla connect list` gives the reason."
       - alert: OttlaConnectorTableStopped
         expr: 'max by (job, connector) (ottla_connect_warnings{job=~"connect-ottla.*"}) > 0'

@@ -16,6 +16,7 @@ import java.util.Set;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.connect.errors.ConnectException;
+import org.apache.kafka.connect.health.ConnectClusterState;
 import org.apache.kafka.connect.sink.SinkRecord;
 import org.apache.kafka.connect.sink.SinkTask;
 
@@ -29,7 +30,11 @@ public final class LoaderTask extends SinkTask {
     private static final long POLL_MS = 1_000;
     private static final ObjectMapper JSON = new ObjectMapper().disable(JsonGenerator.Feature.AUTO_CLOSE_TARGET);
 
+    /** Kafka Connect gives it to {@link Routes}, but not to tasks. */
+    static volatile ConnectClusterState cluster;
+
     private final Map<TopicPartition, OffsetAndMetadata> loaded = new HashMap<>();
+    private String name;
     private LoadedTopics topics;
     private Process child;
     private BufferedReader replies;
@@ -43,6 +48,7 @@ public final class LoaderTask extends SinkTask {
         if (python == null) {
             throw new ConnectException("a loader needs a worker that 'ottla connect up' has started");
         }
+        name = config.get("name");
         topics = new LoadedTopics(config);
         try {
             child = new ProcessBuilder(python, "-P", "-m", "ottla.loading")
@@ -69,6 +75,10 @@ public final class LoaderTask extends SinkTask {
 
     @Override
     public void put(Collection<SinkRecord> records) {
+        context.timeout(POLL_MS);
+        if (records.isEmpty() && isPaused()) {
+            return;  // The child would note that it follows the topics.
+        }
         Set<TopicPartition> assigned = context.assignment();
         Map<String, Object> batch = new HashMap<>();
         batch.put("records", records.stream().map(LoaderTask::fields).toList());
@@ -90,7 +100,14 @@ public final class LoaderTask extends SinkTask {
             hasProgress = false;
             commitAtNs = System.nanoTime() + POLL_MS * 1_000_000;
         }
-        context.timeout(POLL_MS);
+    }
+
+    private boolean isPaused() {
+        try {
+            return cluster != null && "PAUSED".equals(cluster.connectorHealth(name).connectorState().state());
+        } catch (ConnectException noStatusYet) {
+            return false;
+        }
     }
 
     @Override

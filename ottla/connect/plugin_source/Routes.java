@@ -48,6 +48,7 @@ public final class Routes implements ConnectRestExtension {
 
     @Override
     public void register(ConnectRestExtensionContext context) {
+        LoaderTask.cluster = context.clusterState();
         context.configurable().register(new Resource(context.clusterState(), providers));
     }
 
