@@ -82,7 +82,8 @@ class AdminMethods(BlockingClient):
     ) -> None:
         """Set the committed offsets of an empty group, so that it resumes there.
 
-        Raises UnknownMemberIdError while the group has members.
+        Raises UnknownMemberIdError while the group has members, and PolicyViolationError for moving
+        back the offsets of a stream application with state.
         """
         self._call(self._admin.alter_group_offsets, group_id, offsets)
 
@@ -174,13 +175,18 @@ class AdminMethods(BlockingClient):
         return self._call(self._admin.delete_acls, which)
 
     def delete_group(self, group_id: str) -> None:
-        """Delete a group and its offsets. Errors: GroupIdNotFoundError, NonEmptyGroupError."""
+        """Delete a group and its offsets.
+
+        Errors: GroupIdNotFoundError, NonEmptyGroupError; PolicyViolationError for a stream
+        application with state.
+        """
         self._call(self._admin.delete_group, group_id)
 
     def delete_group_offsets(self, group_id: str, partitions: Iterable[TopicPartition]) -> None:
         """Delete committed offsets of a group.
 
-        Errors: GroupIdNotFoundError, GroupSubscribedToTopicError.
+        Errors: GroupIdNotFoundError, GroupSubscribedToTopicError; PolicyViolationError for a
+        stopped stream application with state.
         """
         self._call(self._admin.delete_group_offsets, group_id, partitions)
 
