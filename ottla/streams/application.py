@@ -7,12 +7,14 @@ state in the current directory. These defaults suit production data.
 from __future__ import annotations
 
 import os
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from confluent_kafka import TopicPartition
 from quixstreams import Application as QuixApplication
+from quixstreams.exceptions import PartitionAssignmentError
 from quixstreams.kafka import ConnectionConfig, Producer
 from quixstreams.models import (
     JSONSerializer,
@@ -25,6 +27,7 @@ from quixstreams.models import (
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.sources import default_data_directory
+from ottla.model.errors import OttlaError
 from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
 from ottla.streams.checkpoints import Checkpointer
@@ -188,17 +191,21 @@ class Application(QuixApplication):
         if self._state_manager.stores and self._checkpointer is None:
             self._checkpointer = Checkpointer(self, self._instance.directory, self._replay)
             self._replay.attach(self)
-        with self._topology.running():
-            results: list[dict[str, Any]] = super().run(*arguments, **settings)
+        try:
+            with self._topology.running():
+                results: list[dict[str, Any]] = super().run(*arguments, **settings)
+        except PartitionAssignmentError as error:
+            if isinstance(error.__cause__, OttlaError):  # which has the reason and the remedy
+                raise error.__cause__ from None
+            raise
         return results
 
     def _assign_partitions(self, topic_partitions: list[TopicPartition]) -> None:
-        try:
-            if self._checkpointer is not None:
+        if self._checkpointer is not None:
+            with ExitStack() as on_failure:
+                on_failure.callback(self.stop, fail=True)  # even if on_consumer_error continues
                 self._checkpointer.prepare(topic_partitions)
-        except Exception:
-            self.stop(fail=True)  # even if on_consumer_error suppresses the error
-            raise
+                on_failure.pop_all()
         super()._assign_partitions(topic_partitions)
 
     def _get_topic_manager(self) -> TopicManager:

@@ -134,7 +134,7 @@ class Checkpointer:
         described = admin.describe_topics(TopicCollection([self._topic]))[self._topic].result()
         self._discard_other_generation(str(described.topic_id), checkpoints.reprocessing.id)
         self._discard_what_is_ahead(bounds)
-        self._replay.resume(checkpoints.reprocessing.withheld, committed)
+        self._replay.resume(checkpoints, committed)
         self._unrecorded = [
             each
             for each in committed

@@ -5,7 +5,8 @@ if it was written before, and if no later result can depend on the order of read
 
 * The result of an input record before the chosen offset, until a later record has changed the same
   state. Records of a repartition topic arrive in any order, so their results are all written.
-* The final result of a window that had been closed, and that ends before the time.
+* The final result of a window that had been closed, and that ends before the time. That
+  lasts until the windows up to there are closed again, because history may be sent later.
 """
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
@@ -20,7 +21,7 @@ from confluent_kafka import TopicPartition
 from quixstreams import Application
 from quixstreams.context import message_context
 
-from ottla.model.stream_checkpoints import Position
+from ottla.model.stream_checkpoints import Checkpoints, Position
 from ottla.streams.windows import closing_window
 
 _is_old_record: Final = ContextVar("is_old_record", default=False)
@@ -32,8 +33,10 @@ class Replay:
 
     def __init__(self) -> None:
         self.closed: dict[Position, int] = {}
-        """The end of the latest window that this instance has closed."""
-        self._withheld: Mapping[str, int] = {}
+        """Up to which end this instance has closed the windows of all keys."""
+        self._closing: dict[Position, int] = {}
+        """The same for some keys; closing them all can take several checkpoints."""
+        self._withheld: dict[str, int] = {}
         self._old_until: dict[tuple[str, int], int] = {}
         """The assigned partitions whose results are still withheld, and up to which offset."""
         self._neighbours: dict[str, set[str]] = {}
@@ -60,9 +63,11 @@ class Replay:
         for sink in application._sink_manager.sinks:
             sink.add = self._filtering(sink.add)
 
-    def resume(self, withheld: Mapping[str, int], committed: Sequence[TopicPartition]) -> None:
+    def resume(self, checkpoints: Checkpoints, committed: Sequence[TopicPartition]) -> None:
         """Take the assigned partitions."""
-        self._withheld = withheld
+        withheld = checkpoints.reprocessing.withheld
+        self._withheld, self._closing = dict(withheld), {}
+        self._forget_passed(checkpoints.positions)
         self._old_until = {
             (each.topic, each.partition): until
             for each in committed
@@ -75,9 +80,19 @@ class Replay:
     def on_window(self, name: str, result: Mapping[str, Any]) -> None:
         """Take the final result of a window, before it is passed on."""
         position, end_ms = Position("closed", name, message_context().partition), result["end"]
-        self.closed[position] = max(end_ms, self.closed.get(position, 0))
+        self._closing[position] = max(end_ms, self._closing.get(position, 0))
         is_old = position.key in self._withheld and end_ms <= self._withheld[position.key]
         self._old_window = closing_window.get() if is_old else ""
+
+    def on_all_windows_closed(self) -> None:
+        """Note that no key has a window left that is due."""
+        self.closed |= self._closing
+        self._forget_passed(self._closing)
+
+    def _forget_passed(self, positions: Mapping[Position, int]) -> None:
+        for position, value in positions.items():
+            if value >= self._withheld.get(position.key, 0):
+                self._withheld.pop(position.key, None)
 
     def _watching(self, process: Callable[..., None]) -> Callable[..., None]:
         def watch(*record: Any) -> None:

@@ -140,3 +140,5 @@ class Topology:
             return
         finished = [each.take_turn(mark, time.monotonic() + TURN_S) for each in self._stages]
         self._finished = mark if all(finished) else None
+        if all(finished):
+            self.replay.on_all_windows_closed()

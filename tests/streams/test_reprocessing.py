@@ -191,6 +191,19 @@ def test_windows_that_end_after_the_time_are_written_again(shop):
     )
 
 
+def test_windows_that_had_no_result_are_written_although_they_precede_the_time(shop):
+    shop.sell(20)
+    shop.count_windows(len({(sale["time"] // WINDOW_MS, sale["item"]) for sale in shop.sales}))
+    history = {"item": "old item", "time": shop.sales[0]["time"]}
+    with Producer(shop.broker.grpc) as producer:
+        producer.send(shop.sales_topic, history, key="shop", timestamp_ms=history["time"])
+
+    shop.reprocess("--from-timestamp", "1s")
+
+    windows = {(sale["time"] // WINDOW_MS, sale["item"]) for sale in [*shop.sales, history]}
+    assert sum(each["value"] for each in shop.count_windows(len(windows))) == 21
+
+
 def test_rewound_input_of_a_group_by_is_refused_until_the_offsets_are_restored(shop):
     shop.sell(30)
     shop.add_up(30, by="item")

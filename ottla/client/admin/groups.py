@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, results_of, session_of
-from ottla.client.admin.stream_state import check_deletion, check_moves
+from ottla.client.admin.stream_state import InternalTopics, check_rewind, role_of
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
@@ -196,6 +196,51 @@ class GroupAdmin(TopicAdmin):
             for each in response.members
         }
         results_of(names, errors)
+
+
+async def internal_topics(admin: GroupAdmin, group: str) -> InternalTopics:
+    """Find the internal topics that the user may describe."""
+    names = [name for name in await admin.list_topics() if role_of(name, group)]
+    if names:
+        # The topics of the application "bills-v2" also have the prefix of "bills".
+        groups = await admin.list_groups(on_incomplete=lambda _: None)
+        longer = [each.group_id for each in groups if each.group_id.startswith(f"{group}-")]
+        names = [name for name in names if not any(role_of(name, other) for other in longer)]
+        # Kafka Streams commits no offsets in its changelogs, so such a topic is a plain input.
+        read = {each.topic for each in await admin.group_offsets(group)}
+        names = [name for name in names if not (name.endswith("-changelog") and name in read)]
+    return InternalTopics(
+        group,
+        [name for name in names if role_of(name, group) == "changelog"],
+        [name for name in names if role_of(name, group) == "repartition"],
+    )
+
+
+async def check_moves(admin: GroupAdmin, group: str, offsets: Mapping[TopicPartition, int]) -> None:
+    """Raise :exc:`PolicyViolationError` if these offsets would be behind the group's state."""
+    committed = await admin.group_offsets(group)
+    back = {p.topic for p, new in offsets.items() if (old := committed.get(p)) and new < old.offset}
+    if back:
+        check_rewind(await internal_topics(admin, group), back, "moving its offsets back")
+
+
+async def check_deletion(
+    admin: GroupAdmin, group: str, topics: Collection[str] | None = None
+) -> None:
+    """Like :func:`check_moves`, for deleting the offsets of some topics, or of all."""
+    internal = await internal_topics(admin, group)
+    if not internal.changelogs and not internal.repartitions:
+        return
+    read = {each.topic for each in await admin.group_offsets(group)}
+    deleted = read if topics is None else read.intersection(topics)
+    # While it has members, brokers delete only the offsets of topics that these no longer read.
+    if deleted and not (await admin.describe_group(group)).members:
+        ending = (
+            ". To remove the application, delete its internal topics first"
+            if topics is None
+            else ". If it no longer reads these topics, delete their offsets while it runs"
+        )
+        check_rewind(internal, deleted, "deleting its offsets", ending)
 
 
 async def commit_reset(

@@ -24,13 +24,12 @@ import msgspec
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import cleanup_policy
-from ottla.client.admin.groups import commit_reset
+from ottla.client.admin.groups import commit_reset, internal_topics
 from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Logs, total_of
 from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.resets import idle_group
 from ottla.client.admin.session import session_of
-from ottla.client.admin.stream_state import internal_topics
 from ottla.client.backoff import Retries
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.group_offsets import OffsetAndMetadata
@@ -59,6 +58,7 @@ TRANSACTION_WAIT_MS: Final = 60_000
 """The transaction of a killed instance times out after 20 s by default."""
 
 _POLL_MS: Final = 200
+_COUNT_ACCURACY_MS: Final = 1_000
 
 Offsets = Mapping[TopicPartition, int]
 
@@ -130,7 +130,7 @@ async def plan_reprocessing(
     needed = {} if missing else {_read(p).key: at for p, at in read_until.items() if p in bounds}
     # In a truncated or recreated topic, other records may have the offsets that were read.
     same = {p: at for p, at in chosen.items() if read_until.get(p, 0) <= bounds[p].stop}
-    withheld = {} if from_ms is None else _withheld(checkpoints, same, from_ms)
+    withheld = {} if from_ms is None else await _withheld(logs, bounds, checkpoints, same, from_ms)
     record = Reprocessing(uuid4().hex, withheld, needed)
     return await _with_state(admin, plan._replace(record=record), checkpoints, from_ms)
 
@@ -153,11 +153,11 @@ async def _with_state(
         *plan.stakes,
         "its state will be deleted and rebuilt from the beginning of the input, in every instance"
         + (f" and in {plural(len(deleted), 'topic')} {named(list(deleted))}" if deleted else ""),
-        _repeated_results(from_ms, sorted(topics["output"])),
+        _repeated_results(from_ms, sorted(topics["output"] - {f"watermarks__{plan.group}"})),
     ]
     if from_ms is not None and topics["repartition"]:
         stakes.append(
-            "after a group_by, earlier results are repeated too, except for final windows"
+            "after group_by or a join, earlier results are repeated too, except for final windows"
         )
     return plan._replace(stakes=stakes, deleted=deleted)
 
@@ -196,13 +196,26 @@ def _at_most(chosen: Offsets, limits: Offsets, bounds: Mapping[TopicPartition, r
     return {p: max(bounds[p].start, min(at, limits.get(p, 0))) for p, at in chosen.items()}
 
 
-def _withheld(checkpoints: Checkpoints, chosen: Offsets, from_ms: int) -> dict[str, int]:
+async def _withheld(
+    logs: Logs,
+    bounds: Mapping[TopicPartition, range],
+    checkpoints: Checkpoints,
+    chosen: Offsets,
+    from_ms: int,
+) -> dict[str, int]:
     """Return up to where results precede the time, and have been written."""
     written = dict(checkpoints.reprocessing.withheld)
     for position, value in checkpoints.positions.items():
         written[position.key] = max(value, written.get(position.key, 0))
     limits = {_read(each).key: offset for each, offset in chosen.items()}
-    limits |= {key: from_ms for key in written if key.startswith("closed:")}
+    # Unread records with old timestamps belong to windows that have no result yet.
+    unread = await logs.count(
+        {p: range(max(at.start, written.get(_read(p).key, 0)), at.stop) for p, at in bounds.items()}
+    )
+    logs.check()
+    times_ms = [each.first_timestamp_ms or 0 for each in unread.values() if each.records]
+    until_ms = min([from_ms, *(each - _COUNT_ACCURACY_MS for each in times_ms)])
+    limits |= {key: until_ms for key in written if key.startswith("closed:")}
     return {key: min(limit, written[key]) for key, limit in limits.items() if key in written}
 
 

@@ -12,10 +12,9 @@ from uuid import UUID
 
 from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_moves
 from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
-from ottla.client.admin.stream_state import check_moves
 from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRequestError,

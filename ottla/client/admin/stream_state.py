@@ -10,16 +10,11 @@ An application is recognized by the names of its internal topics.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ottla.model.errors import PolicyViolationError
-from ottla.model.ids import TopicPartition
 from ottla.model.stream_checkpoints import checkpoint_topic
 from ottla.model.wording import named, plural
-
-if TYPE_CHECKING:
-    from ottla.client.admin.groups import GroupAdmin
 
 
 class InternalTopics(NamedTuple):
@@ -64,25 +59,8 @@ class InternalTopics(NamedTuple):
         )
 
 
-async def internal_topics(admin: GroupAdmin, group: str) -> InternalTopics:
-    """Find the internal topics that the user may describe."""
-    names = [name for name in await admin.list_topics() if _role(name, group)]
-    if names:
-        # The topics of the application "bills-v2" also have the prefix of "bills".
-        groups = await admin.list_groups(on_incomplete=lambda _: None)
-        longer = [each.group_id for each in groups if each.group_id.startswith(f"{group}-")]
-        names = [name for name in names if not any(_role(name, other) for other in longer)]
-        # Kafka Streams commits no offsets in its changelogs, so such a topic is a plain input.
-        read = {each.topic for each in await admin.group_offsets(group)}
-        names = [name for name in names if not (name.endswith("-changelog") and name in read)]
-    return InternalTopics(
-        group,
-        [name for name in names if _role(name, group) == "changelog"],
-        [name for name in names if _role(name, group) == "repartition"],
-    )
-
-
-def _role(topic: str, group: str) -> str | None:
+def role_of(topic: str, group: str) -> str | None:
+    """Return ``changelog`` or ``repartition`` if a topic is named like one of the group."""
     for role in ("changelog", "repartition"):
         is_of_quix = topic.startswith(f"{role}__{group}--")
         is_of_kafka = topic.startswith(f"{group}-") and topic.endswith(f"-{role}")
@@ -91,34 +69,8 @@ def _role(topic: str, group: str) -> str | None:
     return None
 
 
-async def check_moves(admin: GroupAdmin, group: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Raise :exc:`PolicyViolationError` if these offsets would be behind the group's state."""
-    committed = await admin.group_offsets(group)
-    back = {p.topic for p, new in offsets.items() if (old := committed.get(p)) and new < old.offset}
-    if back:
-        _check(await internal_topics(admin, group), back, "moving its offsets back")
-
-
-async def check_deletion(
-    admin: GroupAdmin, group: str, topics: Collection[str] | None = None
-) -> None:
-    """Like :func:`check_moves`, for deleting the offsets of some topics, or of all."""
-    internal = await internal_topics(admin, group)
-    if not internal.changelogs and not internal.repartitions:
-        return
-    read = {each.topic for each in await admin.group_offsets(group)}
-    deleted = read if topics is None else read.intersection(topics)
-    # While it has members, brokers delete only the offsets of topics that these no longer read.
-    if deleted and not (await admin.describe_group(group)).members:
-        ending = (
-            ". To remove the application, delete its internal topics first"
-            if topics is None
-            else ". If it no longer reads these topics, delete their offsets while it runs"
-        )
-        _check(internal, deleted, "deleting its offsets", ending)
-
-
-def _check(internal: InternalTopics, topics: set[str], action: str, ending: str = "") -> None:
+def check_rewind(internal: InternalTopics, topics: set[str], action: str, ending: str = "") -> None:
+    """Raise :exc:`PolicyViolationError` if the group must not read these topics again."""
     if internal.changelogs:
         at_stake, what = internal.changelogs, "state in"
     elif at_stake := sorted(topics.intersection(internal.repartitions)):

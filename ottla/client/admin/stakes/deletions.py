@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.groups import check_deletion
 from ottla.client.admin.job_lists import position_of, schedule_id_of
 from ottla.client.admin.lags import lag_of_group
 from ottla.client.admin.logs import describe_existing, records_of_topics
@@ -15,7 +16,6 @@ from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_readers import other_readers
 from ottla.client.admin.queue_state import check_no_members, own_topics, scheduled_count
 from ottla.client.admin.stakes.group_settings import has_jobs, jobs_of
-from ottla.client.admin.stream_state import check_deletion
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import TopicDescription
 from ottla.model.errors import TopicAuthorizationError
