@@ -20,8 +20,7 @@ from ottla.model.wording import named
 
 REPROCESSING_KEY: Final = b"reprocessing"
 
-MARK_PREFIX: Final = "ottla-reprocessing:"
-"""With the id of a reprocessing, the metadata of the offsets that it has committed."""
+_MARK_PREFIX: Final = "ottla-reprocessing:"
 
 Role = Literal["input", "repartition", "changelog", "output"]
 """What a topic is to the application."""
@@ -53,6 +52,14 @@ class Reprocessing(msgspec.Struct, frozen=True):
     needed: dict[str, int] = {}
     """By the key of a position: the input up to there rebuilds the state, and must still exist."""
 
+    @property
+    def mark(self) -> str:
+        """The metadata of the offsets that it commits.
+
+        confluent-kafka reads metadata up to a NUL character, past its end if it has none.
+        """
+        return f"{_MARK_PREFIX}{self.id}\0"
+
 
 class Checkpoints:
     """What the committed records of a checkpoint topic say."""
@@ -78,7 +85,8 @@ class Checkpoints:
 
     def is_unfinished(self, metadata: str) -> bool:
         """Return whether an offset with this metadata is from an interrupted reprocessing."""
-        return metadata.startswith(MARK_PREFIX) and metadata != MARK_PREFIX + self.reprocessing.id
+        is_latest = metadata.rstrip("\0") == self.reprocessing.mark.rstrip("\0")
+        return metadata.startswith(_MARK_PREFIX) and not is_latest
 
 
 def mismatch(

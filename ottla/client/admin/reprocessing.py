@@ -7,7 +7,8 @@ There are three steps. After the first, instances refuse to run until the last i
 repeated command performs all three again:
 
 1. The offsets of the input go back, with a mark. Brokers reject that if the group has members.
-2. The changelogs and repartition topics are deleted. The application creates them again.
+2. The changelogs are deleted; the application creates them again. Repartition topics are only
+   emptied, because sinks identify records by their offsets there.
 3. The checkpoint topic gets a record with the mark's id. Each instance that reads it discards its
    local state, whenever and wherever it starts.
 """
@@ -23,7 +24,7 @@ from uuid import UUID, uuid4
 import msgspec
 
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.emptying import cleanup_policy
+from ottla.client.admin.emptying import cleanup_policy, plan_emptying
 from ottla.client.admin.groups import commit_reset, internal_topics
 from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Logs, total_of
@@ -45,7 +46,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.stream_checkpoints import (
-    MARK_PREFIX,
     REPROCESSING_KEY,
     Checkpoints,
     Position,
@@ -72,6 +72,7 @@ class ReprocessingPlan(NamedTuple):
     basis: object
     """What the plan was made for. If another plan has a different basis, this one is outdated."""
     deleted: Mapping[str, UUID] = {}
+    emptied: Mapping[TopicPartition, int] = {}
     record: Reprocessing | None = None
     """``None`` for an application without state."""
 
@@ -146,9 +147,12 @@ async def _with_state(
             "the old and the new ones; run it with a new consumer_group, and new names for these "
             "topics"
         )
-    deleted = (await Logs.of(admin, topics["changelog"] | topics["repartition"])).topic_ids
+    deleted = (await Logs.of(admin, topics["changelog"])).topic_ids
     for topic in deleted:
         await check_deletable(admin, topic)
+    emptied: dict[TopicPartition, int] = {}
+    for topic in (await Logs.of(admin, topics["repartition"])).topic_ids:
+        emptied |= (await plan_emptying(admin, topic)).ends
     stakes = [
         *plan.stakes,
         "its state will be deleted and rebuilt from the beginning of the input, in every instance"
@@ -159,7 +163,7 @@ async def _with_state(
         stakes.append(
             "after group_by or a join, earlier results are repeated too, except for final windows"
         )
-    return plan._replace(stakes=stakes, deleted=deleted)
+    return plan._replace(stakes=stakes, deleted=deleted, emptied=emptied)
 
 
 def _repeated_results(from_ms: int | None, outputs: Sequence[str]) -> str:
@@ -233,11 +237,14 @@ def _read_positions(checkpoints: Checkpoints) -> dict[TopicPartition, int]:
 
 async def reprocess(admin: Admin, plan: ReprocessingPlan) -> None:
     """Perform a plan; the application does the work when it starts."""
-    mark = MARK_PREFIX + plan.record.id if plan.record else ""
+    mark = plan.record.mark if plan.record else ""
     offsets = {each: OffsetAndMetadata(at, metadata=mark) for each, at in plan.offsets.items()}
+    offsets |= {each: OffsetAndMetadata(end) for each, end in plan.emptied.items()}
     await commit_reset(admin, plan.group, offsets)
     if plan.record is None:
         return
+    if plan.emptied:
+        await admin.delete_records(plan.emptied)
     for topic, topic_id in plan.deleted.items():
         with suppress(UnknownTopicOrPartitionError):
             await admin.delete_topics([topic], topic_ids={topic: topic_id})
