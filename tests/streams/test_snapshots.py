@@ -50,7 +50,8 @@ def follow_advice(source):
 
 
 def until_equal(source, *tables):
-    source.until(lambda: not any(differing(source, table) for table in tables))
+    for table in sorted(tables):  # the order in which they are copied
+        source.until(lambda table=table: not differing(source, table))
 
 
 def described(source):
@@ -102,6 +103,20 @@ def test_topics_follow_all_that_the_log_does_not_carry(source, is_stopped):
         "dropped",
         "moved",
     }
+
+
+def test_partition_leads_to_a_copy_only_if_it_brings_rows(source):
+    source.sql("CREATE TABLE parts (id int PRIMARY KEY, n int) PARTITION BY LIST (id)")
+    source.add("--wait")
+    source.sql("CREATE TABLE one PARTITION OF parts FOR VALUES IN (1); INSERT INTO one VALUES (1)")
+    source.sql("CREATE TABLE keyless (n int)")
+    source.until_warned("keyless")  # so the connector has seen the partition
+    assert reported(source).snapshot.is_initial
+
+    source.sql("""CREATE TABLE two (LIKE parts); INSERT INTO two VALUES (2);
+        ALTER TABLE parts ATTACH PARTITION two FOR VALUES IN (2)""")
+
+    until_equal(source, "parts")
 
 
 def test_table_is_described_before_and_after_a_migration(source):

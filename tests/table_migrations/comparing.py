@@ -30,9 +30,10 @@ class Comparison:
         return ", ".join(f"{count:,} {what}" for what, count in self._counts.items())
 
     def differences(self):
+        found = self._site.unrest()  # first, because a copy that is still running may do harm
         self._read_topics()
         source, tables = self._site.source, dict(self._site.source.sql(_TABLES))
-        found = [f"topic {table} has had a masked value" for table in sorted(self._leaks)]
+        found += [f"topic {table} has had a masked value" for table in sorted(self._leaks)]
         for table, rows in sorted(self._latest.items()):
             if rows and table not in tables:
                 found.append(f"topic {table} has {len(rows)} rows, but no table")

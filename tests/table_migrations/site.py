@@ -114,6 +114,18 @@ class Site(ExitStack):
             if not broker.is_running:
                 broker.start()
 
+    def unrest(self):
+        """Return what the connectors are still doing, or complain of."""
+        listed = self._connect("list", "--json")
+        if listed.returncode:
+            return [listed.stderr.strip()]
+        found = []
+        for each in json.loads(listed.stdout):
+            found += [f"{each['name']}: {x}" for x in (each["reason"], *each["warnings"]) if x]
+            if each["snapshot"] and each["snapshot"]["finished_at_ms"] is None:
+                found.append(f"{each['name']} is copying {each['snapshot']['table']}")
+        return found
+
     def report(self, *, with_log):
         log = (self._folder / "worker.log").read_text().splitlines(keepends=True)
         events = [line[:400].rstrip() + "\n" for line in log if not line.startswith("\t")]

@@ -119,7 +119,7 @@ final class Changes {
         if (seen != null && seen.schema == schema && seen.table == watch.known().get(name)) {
             return seen;
         }
-        if (isChange && watch.hasMasks()) {
+        if (isChange && !watch.masks().isEmpty()) {
             rows.awaitVisible(event.getStruct("source"));
         }
         watch.check(connector.database(), name);
@@ -133,10 +133,14 @@ final class Changes {
     }
 
     private boolean isWithheld(String name, Seen seen) {
-        if (!watch.hasMasks()) {
+        if (watch.masks().isEmpty()) {
             return false;
+        } else if (!watch.isFlowing(name)) {
+            return true;
+        } else if (seen.table.masks().isEmpty()) {
+            return !seen.isExplained && seen.schema.fields().stream().anyMatch(field -> watch.masks().names(name, field.name()));
         }
-        return !watch.isFlowing(name) || !seen.table.masks().isEmpty() && (!seen.isExplained || watch.isUnsettled(name));
+        return !seen.isExplained || watch.isUnsettled(name);
     }
 
     /** Debezium takes the key's columns from the catalog, so an older change may lack them. */

@@ -98,8 +98,8 @@ record Mask(Kind kind, String setting, String entry, Pattern pattern, UnaryOpera
         return bytes.toByteArray();
     }
 
-    boolean matches(Table table, Column column) {
-        return pattern.matcher(table.fullName() + "." + column.name()).matches();
+    boolean matches(String table, String column) {
+        return pattern.matcher(table + "." + column).matches();
     }
 
     boolean changes(Column column) {

@@ -61,6 +61,10 @@ final class Masks {
         return masks.isEmpty();
     }
 
+    boolean names(String table, String column) {
+        return masks.stream().anyMatch(mask -> mask.matches(table, column));
+    }
+
     Followed followed(Table table, List<Column> columns) {
         Map<String, Mask> byName = new HashMap<>();
         StringJoiner applied = new StringJoiner(" ");
@@ -69,7 +73,7 @@ final class Masks {
             for (Column column : columns) {
                 List<String> aliases = List.of(
                     table.shape().id() + ":" + column.number(), hash(table.fullName() + "." + column.name()));
-                if (mask.matches(table, column) || aliases.stream().anyMatch(kept::contains)) {
+                if (mask.matches(table.fullName(), column.name()) || aliases.stream().anyMatch(kept::contains)) {
                     kept.addAll(aliases);
                     state.put(KEPT + mask.entry(), String.join(" ", kept));
                     if (mask.changes(column) && byName.putIfAbsent(column.name(), mask) == null) {

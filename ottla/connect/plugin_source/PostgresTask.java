@@ -127,6 +127,8 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         // A snapshot needs their positions, so they are dropped here instead of in Debezium.
         dropsOwnMessages = settings.remove("message.prefix.exclude.list", Events.MESSAGE_PREFIX);
         settings.putIfAbsent("skipped.operations", "none");
+        // Each table that is copied again waits for the log several times.
+        settings.putIfAbsent("poll.interval.ms", "200");
         settings.put("include.unknown.datatypes", "true");
         settings.put("unavailable.value.placeholder", ExactTypes.UNAVAILABLE);
         settings.put("driver.binaryTransfer", "false");

@@ -25,7 +25,7 @@ import ottla.connect.TableWatch.Cause;
  */
 final class Snapshots implements AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(Snapshots.class);
-    /** Debezium waits half a second for changes, so an idle log does not get every other turn. */
+    /** Debezium waits a moment for changes, so an idle log does not get every other turn. */
     private static final long LOG_TURN_EVERY_MS = 1_500;
     private static final int RECORDS_OF_BUSY_LOG = 500;
     /** The pauses between these attempts double, and add up to a restart of a server. */

@@ -42,8 +42,9 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
             bool_or(m.relpersistence = 'u' OR m.relkind = 'f') AS unlogged,
             string_agg(m.oid || ':' || m.relfilenode, ' ') FILTER (WHERE m.oid <> root) AS files,
             string_agg(m.oid || ':' || m.relfilenode, ' ') FILTER (WHERE m.oid <> root AND EXISTS (
-              SELECT FROM pg_inherits i, pg_type t
-              WHERE i.inhrelid = m.oid AND t.oid = m.reltype AND i.xmin::text <> t.xmin::text
+              -- ATTACH PARTITION updates every column's entry, so none is from the command that created the table.
+              SELECT FROM pg_type t WHERE t.oid = m.reltype AND NOT EXISTS (
+                SELECT FROM pg_attribute a WHERE attrelid = m.oid AND attnum > 0 AND a.xmin = t.xmin AND a.cmin = t.cmin)
             )) AS attached
           FROM tree JOIN pg_class m ON m.oid = member GROUP BY root
         ), roots AS (

@@ -100,7 +100,7 @@ final class TableWatch extends StoredState {
         warnOfLastingDifferences(all);
         knowsEarlierTables = true;
         for (Table table : all) {
-            if (table.isPublished() && table.breaksWrites() && Publication.isManaged(config)) {
+            if (table.isPublished() && (table.breaksWrites() || table.problem() != null) && Publication.isManaged(config)) {
                 Publication.withdraw(database, config, table);
             }
         }
@@ -299,8 +299,8 @@ final class TableWatch extends StoredState {
         return known;
     }
 
-    boolean hasMasks() {
-        return !masks.isEmpty();
+    Masks masks() {
+        return masks;
     }
 
     boolean isFlowing(String table) {
