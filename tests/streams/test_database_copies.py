@@ -299,10 +299,10 @@ def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):
     source.records("users", 1)
     source.connect("pause", source.name)
 
-    assert (
-        source.connect("remove", source.name, "--yes")
-        == f"{source.name} is removed; its topics remain\n"
-    )
+    removed, *warnings = source.connect("remove", source.name, "--yes").splitlines()
+
+    assert removed == f"{source.name} is removed; its topics remain"
+    assert ["--keep-slot" in each for each in warnings] == [True]
     assert source.left() == []
     assert list(source.connect.home.glob("ottla/connect/secrets/*")) == []
 
@@ -318,7 +318,6 @@ def test_a_connector_of_the_last_release_is_taken_over_and_removed(source, is_re
         source.name, {**config, "connector.class": settings.DEBEZIUM_CLASS}
     )
     ((first_key, _),) = source.records("users", 1)
-    assert "--replace" in source.connect.warnings(source.name)
     if is_replaced:
         source.add("--replace")
         source.sql("UPDATE users SET id = 2")

@@ -60,6 +60,18 @@ def test_keys_numbers_and_short_columns_get_whole_hashes(source):
     assert "secret" not in everything(source, "users")
 
 
+def test_earlier_rows_and_tombstones_of_whole_events_are_masked(source):
+    source.sql("""CREATE TABLE users (mail text PRIMARY KEY, phone text);
+        ALTER TABLE users REPLICA IDENTITY FULL; INSERT INTO users VALUES ('secret1', 'secret')""")
+    masks = (f"{HASH}public.users.mail", f"{STARS}public.users.phone")
+    source.add("--wait", "--set=transforms=", *masks)
+
+    source.sql("UPDATE users SET mail = 'secret2'; DELETE FROM users")
+
+    source.until(lambda: source.rows("users") == [])
+    assert "secret" not in everything(source, "users")
+
+
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_masks_and_exclusions_follow_renamed_columns_and_tables(source, is_stopped):
     source.sql("""CREATE TABLE users (id int PRIMARY KEY, phone text, pin text, note text);

@@ -19,7 +19,7 @@ pytestmark = [
 pytest.importorskip("quixstreams")
 psycopg = pytest.importorskip("psycopg")
 
-from ottla.client.blocking import Keys  # noqa: E402
+from ottla.client.blocking import Keys, Producer  # noqa: E402
 from ottla.connect import postgres  # noqa: E402
 from ottla.connect.problems import Problem, problems_of  # noqa: E402
 from ottla.connect.reports import report  # noqa: E402
@@ -281,6 +281,25 @@ def test_connector_that_wrote_null_for_deletions_is_mended_with_its_topic(source
     assert dict(last_row.headers())["ottla.types"] == b"{}"
 
 
+def test_only_topics_that_the_last_release_warned_of_are_copied_after_the_upgrade(source):
+    for table in ("emptied", "whole"):
+        source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+    source.add("--wait")
+    with source.stopped(), Producer(source.connect.broker.grpc_address) as producer:
+        state = postgres.stored_state(
+            WorkerClient(source.connect.url).offsets(source.name), "tables"
+        )
+        old = {key: "|".join(state[key].split("|")[:4]) for key in state if key.startswith("shape")}
+        old["warning lasting truncate public.emptied"] = "table public.emptied was truncated"
+        key = f'["{source.name}",{{"ottla":"tables"}}]'.encode()
+        producer.send_and_wait("connect-offsets", old, key=key)
+
+    source.until(lambda: len(source.messages("emptied")) == 2)
+    source.until(lambda: reported(source).snapshot.is_finished)
+
+    assert (len(source.messages("whole")), source.connect.warnings(source.name)) == (1, "")
+
+
 def test_lost_slot_is_announced_reported_and_mended_without_deleting_topics(source):
     source.sql("CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2)")
     source.add("--wait", "--set", "ottla.wal.warning.bytes=10MB")
@@ -331,6 +350,8 @@ def test_snapshot_is_rejected_where_tables_may_share_a_topic(source):
     source.add("--set=transforms=row,route", *options)
 
     assert "RegexRouter, a topic may not" in source.connect("snapshot", source.name, status=1)
+    source.sql("TRUNCATE users")
+    source.until_warned("users differs from its topic, and cannot be copied again: with transforms")
 
 
 def test_rows_are_read_by_their_composite_key_before_and_after_a_snapshot(source):

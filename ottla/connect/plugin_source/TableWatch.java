@@ -54,10 +54,12 @@ final class TableWatch extends StoredState {
         knowsEarlierTables = !names(SHAPE).isEmpty();
         names(EXCLUDED).stream().filter(entry -> !Selection.entries(config, Selection.EXCLUDED).contains(entry))
             .forEach(entry -> state.remove(EXCLUDED + entry));
-        // Ottla 0.7.0 stored "warning lasting KIND TABLE" for a stale topic.
+        // Ottla 0.7.0 stored "warning lasting KIND TABLE" for a stale topic, and kept the rows of dropped tables.
         for (String warning : names("warning lasting ")) {
             state.remove("warning lasting " + warning);
-            stale(warning.split(" ", 2)[1], warning.startsWith("gone ") ? Cause.GONE : Cause.KEY);
+            if (!warning.startsWith("gone ")) {
+                stale(warning.split(" ", 2)[1], Cause.KEY);
+            }
         }
     }
 
