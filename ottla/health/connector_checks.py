@@ -17,7 +17,7 @@ _REMEDIES: Final = {
     Problem.FAILED: "Fix the cause, then restart the connector.",
     Problem.NO_DATABASE: "Check that PostgreSQL is running, and accepts the connector's user.",
     Problem.TOPICS_STOPPED: "Remove the cause in the destination; loading then continues.",
-    Problem.SLOT_LOST: "Remove the connector, add it again, and take a snapshot; keep its topics.",
+    Problem.SLOT_LOST: "Remove the connector and add it again; keep its topics.",
     Problem.WAL_RETAINED: "Get the connector running, or remove it, before the database's disk is "
     "full. If it is running, look for a long transaction in the database.",
     Problem.UNTRANSLATED: "Before you move such a group, let it catch up in the source, or reset "
@@ -65,7 +65,7 @@ def check_connectors(facts: Facts) -> Iterator[Finding]:
         if report.warnings:
             warnings = counted(len(report.warnings), "warning")
             text = f"has {warnings}, so its topics may differ from their source."
-            yield _described(name, Severity.NOTE, text, "See the warnings for their remedies.")
+            yield _described(name, Severity.WARNING, text, "See the warnings for their remedies.")
 
 
 def _described(name: str, severity: Severity, text: str, remedy: str) -> Finding:

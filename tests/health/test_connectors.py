@@ -52,6 +52,14 @@ def test_finding_and_metric_agree(worker, tmp_path, slot, trace, expected):
     assert metrics["ottla_connect_is_retaining_too_much_wal"] == expected.startswith("WARNING")
 
 
+def test_table_that_is_not_followed_is_a_warning(worker, tmp_path):
+    worker.offsets = [{"partition": {"ottla": "tables"}, "offset": {"warning a": "no key"}}]
+
+    (found,) = findings(reports=reports_for_checks(worker.url, tmp_path))
+
+    assert found.startswith("WARNING Connector shop has 1 warning")
+
+
 @pytest.mark.parametrize(
     ("connect", "expected"),
     [
