@@ -456,7 +456,6 @@ def test_each_window_reaches_a_webhook_that_was_away_under_one_id_of_its_own(
 ):
     producer = confluent_kafka.Producer({"bootstrap.servers": ottla_broker.kafka})
     start_ms = (int(time.time()) - 60) * 1000
-    # The first window of ann is closed by her second record, all others by the clock.
     for key, second in (("ann", 0), ("bea", 0), ("cid", 0), ("ann", 5)):
         producer.produce("calls", b"{}", key, partition=0, timestamp=start_ms + second * 1000)
     assert producer.flush(30) == 0

@@ -229,3 +229,27 @@ def test_joins_after_group_by_do_not_depend_on_the_order_of_reading(site, join):
     getattr(bids, f"join_{join}")(offers, on_merge="keep-left", **within)
     pairs = sorted((each["offer"], each["bid"]) for each in app.run(timeout=8))
     assert pairs == [(at, at + 5) for at in times]
+
+
+def test_live_windows_of_windows_of_a_join_have_every_record(site):
+    site.send("users", *[(b'{"id":%d}' % n, {"country": f"c{n % 3}"}, None) for n in range(9)])
+    app, totals = site.application(), []
+    views = app.dataframe(app.topic("views")).join_table(app.dataframe(app.topic("users")))
+    seconds = views.tumbling_window(1000).count().final().group_by(lambda _: "all", name="all")
+    seconds.apply(lambda it: it["value"]).tumbling_window(5000).sum().final().update(totals.append)
+    sent = []
+
+    def steps():
+        with Producer(site.broker.grpc) as producer:
+
+            def send_until_two_results():
+                sent.append(producer.send("views", {}, key=str(len(sent) % 9)).result())
+                return len(totals) >= 2
+
+            soon(send_until_two_results)
+
+    run_beside(app, steps)
+    for total in totals:
+        assert total["value"] == sum(
+            total["start"] <= it.timestamp_ms < total["end"] for it in sent
+        )
