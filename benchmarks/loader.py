@@ -2,9 +2,10 @@
 
     python -m benchmarks.loader
 
-Three brokers, a worker and one PostgreSQL server with both databases share this machine. The rate
-is that of loading a captured table from its first row in the destination to its last. The delay is
-from a change in the source to its row in the destination, at 500 transactions per second.
+Three brokers, a worker and one PostgreSQL server with both databases share this machine, and that
+server does not sync. The rate is that of loading a captured table, from its first rows in the
+destination to its last. The delay is from a change in the source to its row in the destination, at
+500 transactions per second.
 """
 
 from __future__ import annotations
@@ -34,17 +35,17 @@ from database import postgres
 
 ROWS: Final = 200_000
 CHANGES_PER_S: Final = 500
-CHANGING_S: Final = 15
+CHANGES: Final = 7_500
 RATE_GOAL: Final = 10_000
 DELAY_GOAL_S: Final = 5
 
 _PATIENCE_S: Final = 60
 _LOOK_EVERY_S: Final = 0.1
-_TABLE: Final = f"""
+_TABLE: Final = """
 CREATE TABLE orders (id bigint PRIMARY KEY, customer int, total numeric(12,2), state text,
   note text, changed timestamptz);
 INSERT INTO orders SELECT n, n % 1000, n / 7.0, 'new', md5(n::text), now()
-  FROM generate_series(1, {ROWS}) n"""
+  FROM generate_series(1, {rows}) n"""
 _LOADED: Final = """
 SELECT sum(value::bigint) FROM ottla.loads, jsonb_each_text(offsets)"""
 
@@ -60,18 +61,20 @@ def _until(database: psycopg.Connection, query: str, least: int) -> float:
     raise TimeoutError(f"{query} stayed below {least}")
 
 
-def _rate(destination: psycopg.Connection) -> float:
+def _rate(destination: psycopg.Connection, rows: int) -> float:
+    count = "SELECT count(*) FROM orders"
     first_s = _until(destination, _LOADED, 1)
-    ((before,),) = destination.execute("SELECT count(*) FROM orders")
-    _until(destination, _LOADED, ROWS)
-    return float(ROWS - before) / (
-        _until(destination, "SELECT count(*) FROM orders", ROWS) - first_s
-    )
+    before: int = destination.execute(count).fetchall()[0][0]
+    _until(destination, _LOADED, rows)  # cheaper than counting, but offsets include markers
+    return (rows - before) / (_until(destination, count, rows) - first_s)
 
 
-def _delays_s(source: psycopg.Connection, destination: psycopg.Connection) -> list[float]:
+def _delays_s(
+    source: psycopg.Connection, destination: psycopg.Connection, count: int
+) -> list[float]:
     """Change rows steadily, and sample how long the oldest unloaded change has waited."""
-    count, start_s = CHANGES_PER_S * CHANGING_S, time.monotonic()
+    destination.execute("ANALYZE orders")
+    start_s = time.monotonic()
     changed_at_s: list[float] = []
 
     def change() -> None:
@@ -95,10 +98,10 @@ def _delays_s(source: psycopg.Connection, destination: psycopg.Connection) -> li
 
 
 @contextmanager
-def _running() -> Iterator[tuple[str, dict[str, str]]]:
+def _running(rows: int) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield the server's address without a database, and the environment for commands."""
     with tempfile.TemporaryDirectory() as directory, postgres() as server:
-        server.run(f"CREATE DATABASE warehouse; {_TABLE}")
+        server.run(f"CREATE DATABASE warehouse; {_TABLE.format(rows=rows)}")
         with (
             ClusterProcesses() as cluster,
             worker(cluster.kafka_bootstrap, Path(directory)) as environment,
@@ -106,12 +109,11 @@ def _running() -> Iterator[tuple[str, dict[str, str]]]:
             yield server.address.rpartition("/")[0], environment
 
 
-def main() -> int:
-    """Print the figures; fail if one misses its goal."""
+def measure(rows: int, changes: int) -> tuple[float, list[float]]:
+    """Return the rows that are loaded per second, and samples of the changes' delay."""
     ensure_connect(os.environ, print)
-    print(describe())
     with (
-        _running() as (server, environment),
+        _running(rows) as (server, environment),
         psycopg.connect(f"{server}/postgres", autocommit=True) as source,
         psycopg.connect(f"{server}/warehouse", autocommit=True) as destination,
     ):
@@ -121,9 +123,14 @@ def main() -> int:
         ):
             command = [sys.executable, "-m", "ottla", "connect", *words]
             subprocess.run(command, env=environment, check=True)
-        rate = _rate(destination)
-        print(f"loading: {rate:,.0f} rows per second (goal: {RATE_GOAL:,})")
-        delays_s = _delays_s(source, destination)
+        return _rate(destination, rows), _delays_s(source, destination, changes)
+
+
+def main() -> int:
+    """Print the figures; fail if one misses its goal."""
+    print(describe())
+    rate, delays_s = measure(ROWS, CHANGES)
+    print(f"loading: {rate:,.0f} rows per second (goal: {RATE_GOAL:,})")
     median_s, longest_s = statistics.median(delays_s), max(delays_s)
     print(f"delay: median {median_s:.1f} s, longest {longest_s:.1f} s (goal: {DELAY_GOAL_S} s)")
     return int(rate < RATE_GOAL or longest_s > DELAY_GOAL_S)

@@ -12,6 +12,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from types import NoneType
 from typing import TYPE_CHECKING, Any, Final
 
 from ottla.loading.digits import exact_json
@@ -40,6 +41,9 @@ WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnu
 
 _UNAVAILABLE: Final = "__debezium_unavailable_value"
 """What Debezium writes for a large value that an update left unchanged, if it cannot read it."""
+
+_SENT_AS_IS: Final = frozenset({str, int, bool, NoneType})
+"""Most values; skipping their conversion saves much of the time per row."""
 
 
 class NoTableError(Exception):
@@ -130,7 +134,10 @@ class Table:
                 if value is not None:  # a null does not show which type to add
                     raise ValueError(f"table {self.name} has no column {name!r}")
             elif (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
-                row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
+                if column.base or type(value) not in _SENT_AS_IS:
+                    row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
+                else:
+                    row[name] = value
         return row
 
     def nulls_for(self, fields: Mapping[str, object]) -> Row:
