@@ -152,10 +152,9 @@ final class TableWatch extends StoredState {
         Shape now = table.shape();
         if (state.containsKey(SHAPE + name)) {
             Shape before = Shape.parse(state.get(SHAPE + name), now);
-            state.computeIfAbsent(VERSION + name, key -> {
-                state.put(CURRENT_FROM + name, "");
-                return String.valueOf(System.currentTimeMillis());
-            });
+            if (version(name) == 0) {
+                beginVersions(name);
+            }
             if (!now.hasKeysOf(before)) {
                 altered(name, Cause.KEY);
             } else if (!now.hasColumnsOf(before) && (isCopyable(now) || !now.keepsColumnsOf(before))) {
@@ -170,10 +169,14 @@ final class TableWatch extends StoredState {
                 && (isCopyable(now) || database.isTrue("SELECT EXISTS (SELECT FROM " + table.table().quoted() + ")"))) {
             altered(name, Cause.NEW);
         } else {
-            state.put(VERSION + name, String.valueOf(System.currentTimeMillis()));
-            state.put(CURRENT_FROM + name, "");
+            beginVersions(name);
         }
         state.put(SHAPE + name, now.text());
+    }
+
+    private void beginVersions(String name) {
+        state.put(VERSION + name, String.valueOf(System.currentTimeMillis()));
+        state.put(CURRENT_FROM + name, "");
     }
 
     private static boolean gainedRows(Database database, Table table, Shape before) throws SQLException {
