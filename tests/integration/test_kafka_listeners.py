@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import ssl
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -10,6 +12,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from ottla.runtime.memory import memory_budget
+from ottla.runtime.pending_logins import CONNECTION_BYTES
 from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import run_ottla
@@ -58,6 +62,19 @@ def test_client_with_a_certificate_writes_to_an_encrypted_listener(
 
     assert producer.flush(20) == 0
     assert offsets == [0]
+
+
+def test_clients_that_leave_sasl_ssl_without_a_login_keep_nobody_out(certificates: Path) -> None:
+    arguments = ["--certs", str(certificates)]
+    arguments += ["--set", "listener.security.protocol.map=SSL:SASL_SSL"]
+    tls = ssl.create_default_context(cafile=certificates / "ca.pem")
+    with BrokerProcess(kafka_name="SSL", arguments=arguments) as broker:
+        for _ in range(2 * memory_budget().login_bytes // CONNECTION_BYTES):
+            connection = socket.create_connection(("127.0.0.1", broker.kafka_port), timeout=20)
+            with tls.wrap_socket(connection, server_hostname="127.0.0.1") as client:
+                client.unwrap()
+
+        assert "network.connection_not_accepted" not in broker.stderr()
 
 
 @pytest.mark.parametrize("known_as", ["plaintext", "nobody"])

@@ -184,9 +184,10 @@ class Listener:
                 }
             )
             context = None if self._tls is None else self._tls()
-            transport, made = await asyncio.get_running_loop().connect_accepted_socket(
+            transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: protocol, accepted, ssl=context, **timeouts
             )
+            made = protocol  # With TLS, uvloop returns a protocol of its own.
             if context is not None:
                 report_handshake(context, transport)
         except OSError as error:  # including TLS errors and timeouts
