@@ -33,6 +33,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import own_configs
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
+from ottla.config.automatic_settings import chosen_settings
 from ottla.config.topic_settings import RESTORE_REPLACES, is_being_restored, replaced_ids
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import OttlaError, TopicAlreadyExistsError
@@ -143,7 +144,7 @@ async def _check_is_accidental(
 ) -> None:
     """Raise :exc:`BackupError` if anything distinguishes a topic from an auto-created one."""
     leaders, count = Leaders(admin), len(found.partitions)
-    differences = [f"has its own setting {key}" for key in sorted(configs)]
+    differences = [f"has its own setting {key}" for key in chosen_settings(configs)]
     probe = NewTopic(interim.interim_name(str(selection.topics[0].topic_id)))
     (default,) = await admin.create_topics([probe], validate_only=True)
     if count != default.partitions:

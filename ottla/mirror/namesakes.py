@@ -16,6 +16,7 @@ from ottla.backup.leaders import Leaders
 from ottla.client.addresses import Address
 from ottla.client.admin.queue_creation import own_configs
 from ottla.client.rpc import error_from_message
+from ottla.config.automatic_settings import chosen_settings
 from ottla.mirror.errors import MirrorError
 from ottla.mirror.groups import GROUPS_AT_ONCE
 from ottla.mirror.leftovers import committed_records
@@ -62,7 +63,7 @@ async def compare_namesakes(
             bounds = {each: _available(there[each]) for each in cluster.topics[name].places}
             is_same = await _has_same_records(target, source, bounds, here)
             has_settings = is_same is not None or bool(
-                await own_configs(target.admin, ConfigResource.topic(name))
+                chosen_settings(await own_configs(target.admin, ConfigResource.topic(name)))
             )
         except OttlaError as error:
             found.blockers[name] = f"cannot tell whether {name} here is a promoted copy: {error}"

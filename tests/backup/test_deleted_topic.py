@@ -230,6 +230,16 @@ async def test_deliberately_created_topic_is_not_replaced(world, source, created
     await source.write("web", b"still accepted")
 
 
+@pytest.mark.parametrize("setting", [{"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
+async def test_setting_that_the_controller_adds_does_not_protect_a_topic(world, source, setting):
+    await source.write("web", b"a")
+    await recreate(world, source, b"b", **setting)
+
+    await restore(world, source)
+
+    assert await source.values("web") == [b"a", b"b"]
+
+
 async def test_trimmed_topic_is_not_replaced(world, source):
     await recreate(world, source, b"a", b"b")
     await source.admin.delete_records({WEB_0: 1})

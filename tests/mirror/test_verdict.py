@@ -83,9 +83,10 @@ async def test_topic_of_the_same_name_blocks_until_it_is_deleted(move, web, writ
     assert await move.records("other") == [(0, b"a"), (1, b"b")]
 
 
-async def test_topic_of_the_same_name_blocks_even_if_both_are_empty(move, web):
+@pytest.mark.parametrize("automatic", [{}, {"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
+async def test_topic_of_the_same_name_blocks_even_if_both_are_empty(move, web, automatic):
     move.old.create("other", cleanup_policy="compact")
-    await move.new.create("other")
+    await move.new.create("other", **automatic)
 
     assert "another topic of that name" in await blocker(move)
 

@@ -1,0 +1,19 @@
+"""Tells the settings that the controller stores in a topic by itself from those of a user."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from ottla.config.topic_settings import QUOTED_KEYS
+from ottla.model.limits import REPLICAS_IN_SYNC_FOR_FAILOVER
+
+_AUTOMATIC: Final = {
+    "min.insync.replicas": str(REPLICAS_IN_SYNC_FOR_FAILOVER),  # a new topic with three replicas
+    QUOTED_KEYS.key: "true",  # every topic from before the upgrade
+}
+
+
+def chosen_settings(configs: Mapping[str, str]) -> list[str]:
+    """Return the keys of a topic's own settings that no automatically created topic has."""
+    return sorted(key for key, value in configs.items() if _AUTOMATIC.get(key) != value)
