@@ -105,7 +105,7 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee, a
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
-	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node=nodejs $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node=nodejs pg_ctlcluster=postgresql $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \

@@ -5,6 +5,8 @@ from decimal import Decimal
 
 import pytest
 
+pytestmark = pytest.mark.slow  # needs PostgreSQL
+
 USERS = ("1 id integer", "2 name text")
 
 

@@ -13,7 +13,7 @@ from ottla.schemas.codec.framing import prefix_of
 from ottla.schemas.model import Schema, SchemaType
 from ottla.testing.broker_process import BrokerProcess
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.slow]
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
 

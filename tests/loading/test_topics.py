@@ -4,6 +4,8 @@ from decimal import Decimal
 
 import pytest
 
+pytestmark = pytest.mark.slow  # needs PostgreSQL
+
 
 def test_each_record_of_an_ordinary_topic_is_one_row_despite_restarts(task):
     task.send("page-views", {"url": "/"}, b"ann")
