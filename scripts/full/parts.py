@@ -97,7 +97,7 @@ NIGHTLY: Final = (
     Part("journeys", 20, "make journeys SEED={seed}"),
     Part("table-migrations", 12, "make table-migrations SEED={seed}"),
     Part("queries", 20, "make queries SEED={seed}"),
-    Part("streams", 10, "make streams"),
+    Part("streams", 35, "make streams"),
     Part("django", 3, "make django"),
     Part("celery", 20, "make celery"),
     Part("celery-suite", 25, "make celery-suite"),

@@ -100,6 +100,7 @@ def judge(broker, state, seed, size):
                 found, deadline_s = scenario.found(records), time.monotonic() + PATIENCE_S
             if found["join"] and later:
                 send(broker, later.pop())
+    assert found["late"] == []
     for name, rows in expected.items():
         assert found[name] == rows, f"{name} of {scenario.queries}"
 
