@@ -105,6 +105,32 @@ def test_topics_follow_all_that_the_log_does_not_carry(source, is_stopped):
     }
 
 
+def test_named_table_loses_its_rows_if_it_is_dropped_but_not_if_it_is_renamed(source):
+    for table in ("dropped", "moved"):
+        source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+    source.add("--wait", "--table=dropped", "--table=moved")
+
+    source.sql("DROP TABLE dropped; ALTER TABLE moved RENAME TO elsewhere")
+
+    source.until_warned("dropped is not copied", "moved is not copied")
+    source.until(lambda: source.rows("dropped") == [] and reported(source).snapshot.is_finished)
+    assert source.rows("moved") == [{"id": 1}]
+
+
+def test_changes_from_before_a_new_type_do_not_stop_the_connector(source):
+    source.sql("CREATE TABLE typed (id int PRIMARY KEY, flag boolean, size text)")
+    source.add("--wait")
+
+    with source.stopped():
+        source.sql("INSERT INTO typed VALUES (1, true, NULL), (2, NULL, 'large')")
+        source.sql("ALTER TABLE typed ALTER flag TYPE text, ALTER size TYPE int USING length(size)")
+
+    until_equal(source, "typed")
+    source.until(lambda: reported(source).snapshot.is_finished)
+    source.sql("INSERT INTO typed VALUES (3, 'yes', 1)")
+    until_equal(source, "typed")
+
+
 def test_partition_leads_to_a_copy_only_if_it_brings_rows(source):
     source.sql("CREATE TABLE parts (id int PRIMARY KEY, n int) PARTITION BY LIST (id)")
     source.add("--wait")

@@ -36,6 +36,7 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     private Snapshots snapshots;
     private boolean dropsOwnMessages;
     private Set<String> read;
+    private boolean skipsUnreadable;
     private boolean hasTopicForDescriptions;
     private long nextLookNs = System.nanoTime();
 
@@ -110,10 +111,40 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         if (needsRestart) {
             prepare(watch.known().values().stream().map(Followed::table)
                 .filter(table -> watch.isFlowing(table.fullName()) || tables.contains(table)).toList());
-            debezium.put("snapshot.mode", "no_data");
             createTopics();
-            replaceInner(new PostgresConnectorTask(), debezium);
+            restartDebezium();
         }
+    }
+
+    private void restartDebezium() {
+        Map<String, String> settings = new HashMap<>(debezium);
+        settings.put("snapshot.mode", "no_data");
+        if (skipsUnreadable) {
+            settings.put("event.processing.failure.handling.mode", "warn");
+        }
+        replaceInner(new PostgresConnectorTask(), settings);
+    }
+
+    /**
+     * Debezium parses a change with the types that its columns have now, which may fail after a migration.
+     * The repeated copy supersedes such changes, so they are skipped until it has ended.
+     */
+    private boolean skipUnreadable(ConnectException error) {
+        boolean isOfChange = error.getCause() != null
+            && String.valueOf(error.getCause().getMessage()).startsWith("Error while processing event");
+        if (!isOfChange || skipsUnreadable || snapshots.isInitialRunning()) {
+            return false;
+        }
+        try {
+            watch.look(database());
+        } catch (SQLException unavailable) {
+            return false;
+        }
+        skipsUnreadable = watch.awaitsCopy();
+        if (skipsUnreadable) {
+            restartDebezium();
+        }
+        return skipsUnreadable;
     }
 
     private Map<String, String> forDebezium(List<Table> tables) throws SQLException {
@@ -174,6 +205,11 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         } catch (RetriableException error) {
             snapshots.debeziumRestarts();
             throw error;
+        } catch (ConnectException error) {
+            if (!skipUnreadable(error)) {
+                throw error;
+            }
+            return List.of();
         }
         List<SourceRecord> records = polled.stream().map(this::completed).filter(Objects::nonNull).toList();
         snapshots.observe(records);
@@ -217,6 +253,9 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
             pauseNs = Math.max(pauseNs, Math.min(PAUSE_FACTOR * (System.nanoTime() - beganNs), 30 * pauseNs));
             if (!snapshots.isInitialRunning() && !watch.joining().isEmpty()) {
                 admit(watch.joining());
+            } else if (skipsUnreadable && !watch.awaitsCopy()) {
+                skipsUnreadable = false;
+                restartDebezium();
             }
         } catch (SQLException error) {
             LOG.warn("cannot check the tables of {}: {}", config.get("name"), error.getMessage());

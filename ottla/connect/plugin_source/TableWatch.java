@@ -316,6 +316,10 @@ final class TableWatch extends StoredState {
         return names(STALE).stream().map(each -> each.split(" ", 2)[1]).collect(Collectors.toCollection(TreeSet::new));
     }
 
+    boolean awaitsCopy() {
+        return staleTables().stream().anyMatch(this::canCopy);
+    }
+
     boolean isStale(String table) {
         return Stream.of(Cause.values()).anyMatch(cause -> isStale(table, cause));
     }
@@ -325,7 +329,7 @@ final class TableWatch extends StoredState {
     }
 
     boolean isDropped(String table) {
-        return isStale(table, Cause.GONE) && !known.containsKey(table) && problem(table) == null;
+        return isStale(table, Cause.GONE) && !known.containsKey(table);
     }
 
     boolean canCopy(String table) {
