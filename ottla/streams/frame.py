@@ -32,14 +32,11 @@ class Window:
     def __init__(self, window: TimeWindow) -> None:
         self._window = window
 
-    def final(self, closing_strategy: str = "key") -> Frame:  # noqa: ARG002
-        """Return one result per window, when all partitions are past its end and its grace.
-
-        Quix Streams' ``closing_strategy`` has no effect.
-        """
+    def final(self) -> Frame:
+        """Return one result per window, when all partitions are past its end and its grace."""
         return self._results(is_final=True)
 
-    def current(self, closing_strategy: str = "key") -> Frame:  # noqa: ARG002
+    def current(self) -> Frame:
         """Return an updated result for each record."""
         return self._results(is_final=False)
 
@@ -87,6 +84,10 @@ class Frame(StreamingDataFrame):
         ``unmatched__GROUP``, unless ``how`` is ``"left"``. ``on_merge`` is as in ``join_asof``.
         ``name`` tells two joins of the same topics apart.
         """
+        if not isinstance(table, Frame):
+            raise TypeError(
+                f"the table must be a dataframe, not {table!r}; pass app.dataframe(app.topic(NAME))"
+            )
         merger = AsOfJoin(how, on_merge, _WEEK)._merger  # which checks the arguments
         manager, topology = self._topic_manager, self._topology
         step = name or f"join-{manager._format_nested_name(table.stream_id)}"

@@ -211,6 +211,13 @@ def test_join_asof_sets_aside_what_it_cannot_match(site, caplog):
     assert "for a captured table, use join_table" in caplog.text
 
 
+def test_join_table_rejects_the_name_of_a_topic(site):
+    site.create(clicks=1)
+    app = site.application()
+    with pytest.raises(TypeError, match="must be a dataframe, not 'customers'"):
+        app.dataframe(app.topic("clicks")).join_table("customers")
+
+
 def test_join_asof_of_different_partition_counts_recommends_join_table(site):
     site.create(clicks=3, customers=2)
     app = site.application()
