@@ -275,7 +275,7 @@ def test_connector_is_listed_resumed_and_removed(user):
         assert worker.states["shop"] == "RUNNING"
 
         exists = user.run("connect", "add", "shop", "--from", DATABASE, status=1)
-        user.follow("cli/connect/run.py", "connect remove", exists)
+        user.follow("cli/connect/run.py", "connect remove", exists, "--yes")
         assert worker.configs == {}
 
 
