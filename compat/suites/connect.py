@@ -166,8 +166,8 @@ def _mirror(run: Run, directory: Path, start: Start) -> str:
         wrong = _compare(source.bootstrap, target, topic)
         connect("wait", "copy-groups")
         connect("wait", "copy")
-        connect("remove", "copy")
-        connect("remove", "copy-groups")
+        connect("remove", "copy", "--yes")
+        connect("remove", "copy-groups", "--yes")
     return wrong
 
 
