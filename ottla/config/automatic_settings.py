@@ -1,4 +1,4 @@
-"""Tells the settings that the controller stores in a topic by itself from those of a user."""
+"""Distinguishes the topic settings that the controller adds from those that a user has set."""
 
 from __future__ import annotations
 

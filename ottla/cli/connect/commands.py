@@ -444,7 +444,7 @@ def load(
 def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) -> None:
     """Copy tables again, and delete the keys of rows that are gone.
 
-    A connector does this by itself after migrations. Use it if a topic was changed or deleted.
+    After a migration, this is automatic. Run the command if a topic was changed or deleted.
     Changes keep arriving meanwhile. The worker takes the snapshot, so Ctrl-C does not stop it.
     """
     from ottla.cli.connect.snapshot import request  # noqa: PLC0415 -- only what the command needs

@@ -8,7 +8,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
-import java.util.concurrent.ExecutionException;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.Config;
@@ -16,11 +15,9 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
-import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.AuthorizationException;
-import org.apache.kafka.common.errors.InterruptException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /** What a loader needs to know from its cluster. Methods throw {@link KafkaException}. */
@@ -48,7 +45,7 @@ final class LoadedTopics implements AutoCloseable {
     Map<String, Object> describe(Collection<TopicPartition> partitions) {
         Map<String, List<Integer>> numbers = partitions.stream().collect(Collectors.groupingBy(
             TopicPartition::topic, Collectors.mapping(TopicPartition::partition, Collectors.toList())));
-        var descriptions = result(admin.describeTopics(numbers.keySet()).allTopicNames());
+        var descriptions = Topics.result(admin.describeTopics(numbers.keySet()).allTopicNames());
         Map<String, Object> topics = new HashMap<>();
         configs(ConfigResource.Type.TOPIC, numbers.keySet()).forEach((topic, settings) -> topics.put(topic.name(), Map.of(
             "id", descriptions.get(topic.name()).topicId().toString(), "partitions", numbers.get(topic.name()),
@@ -63,7 +60,7 @@ final class LoadedTopics implements AutoCloseable {
         if (!config.containsKey("topics")) {
             return found;
         }
-        List<String> brokers = result(admin.describeCluster().nodes()).stream().map(node -> node.idString()).toList();
+        List<String> brokers = Topics.result(admin.describeCluster().nodes()).stream().map(node -> node.idString()).toList();
         try {
             for (Config settings : configs(ConfigResource.Type.BROKER, brokers).values()) {
                 ConfigEntry entry = settings.get("schema.registry.advertised");
@@ -81,7 +78,7 @@ final class LoadedTopics implements AutoCloseable {
 
     /** Returns those of the named topics that do not exist. */
     List<String> missing() {
-        Set<String> existing = result(admin.listTopics().names());
+        Set<String> existing = Topics.result(admin.listTopics().names());
         return named().stream().filter(topic -> !existing.contains(topic)).toList();
     }
 
@@ -94,7 +91,7 @@ final class LoadedTopics implements AutoCloseable {
         settings.putAll(Map.of("isolation.level", "read_committed", "auto.offset.reset", "earliest",
             "allow.auto.create.topics", false, "max.partition.fetch.bytes", 1024, "fetch.max.wait.ms", 50));
         Map<TopicPartition, OffsetAndMetadata> committed =
-            result(admin.listConsumerGroupOffsets("connect-" + config.get("name")).partitionsToOffsetAndMetadata());
+            Topics.result(admin.listConsumerGroupOffsets("connect-" + config.get("name")).partitionsToOffsetAndMetadata());
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             List<TopicPartition> partitions = consumer.listTopics().values().stream().flatMap(List::stream)
                 .filter(each -> named().contains(each.topic()) || each.topic().matches(config.getOrDefault("topics.regex", "")))
@@ -133,17 +130,7 @@ final class LoadedTopics implements AutoCloseable {
     }
 
     private Map<ConfigResource, Config> configs(ConfigResource.Type type, Collection<String> names) {
-        return result(admin.describeConfigs(names.stream().map(name -> new ConfigResource(type, name)).toList()).all());
-    }
-
-    private static <T> T result(KafkaFuture<T> future) {
-        try {
-            return future.get();
-        } catch (ExecutionException error) {
-            throw new KafkaException(error.getCause().getMessage(), error.getCause());
-        } catch (InterruptedException error) {
-            throw new InterruptException(error);
-        }
+        return Topics.result(admin.describeConfigs(names.stream().map(name -> new ConfigResource(type, name)).toList()).all());
     }
 
     @Override

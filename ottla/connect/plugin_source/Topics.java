@@ -98,7 +98,7 @@ final class Topics implements AutoCloseable {
         return offsets;
     }
 
-    private static <T> T result(KafkaFuture<T> future) {
+    static <T> T result(KafkaFuture<T> future) {
         try {
             return future.get();
         } catch (ExecutionException error) {
