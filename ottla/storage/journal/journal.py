@@ -9,7 +9,7 @@ Overwriting changes no file system metadata, so an entry costs one disk write.
 Once the logs of some entries are synced, :meth:`Journal.release` makes the entries obsolete, and
 their files become spare. The journal starts without files, and :meth:`Journal.grow` adds one at a
 time. If the journal is full, :meth:`Journal.write` reports that, and the caller syncs the logs
-instead.
+instead. Obsolete entries stay readable until new ones or :meth:`Journal.scrub` overwrite them.
 
 The journal's witness records how far it was written (:mod:`ottla.storage.journal.contents`). It is
 removed before any file is, so that it never claims more than there is.
@@ -32,7 +32,7 @@ from msgspec import Struct, field
 
 from ottla.model.limits import KIB
 from ottla.runtime.file_errors import NO_DESCRIPTOR, NO_ROOM
-from ottla.runtime.files import File, FileSystem
+from ottla.runtime.files import FileSystem
 from ottla.runtime.unreadable import overwrite_bad_blocks
 from ottla.runtime.witness import Witness
 from ottla.storage.journal.contents import (
@@ -44,6 +44,7 @@ from ottla.storage.journal.contents import (
     file_name,
 )
 from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES, encode_entry
+from ottla.storage.journal.journal_file import JournalFile
 
 JOURNAL_SHARE_OF_FREE_SPACE: Final = 16
 """A new journal file takes at most 1/N of the disk's free space."""
@@ -70,12 +71,6 @@ class JournalSettings(Struct, frozen=True, kw_only=True):
     """The sizes of its files, in the order in which they are added."""
 
 
-class _Used(Struct):
-    file: File
-    end_number: int
-    position: int = 0
-
-
 class Journal:
     """Writes entries to preallocated files, which it overwrites in place."""
 
@@ -87,8 +82,8 @@ class Journal:
         self._file_system = file_system
         self._token = settings.token
         self.file_bytes: Final = settings.file_bytes
-        self._used: deque[_Used] = deque()
-        self._spare: deque[File] = deque()
+        self._used: deque[JournalFile] = deque()
+        self._spare: deque[JournalFile] = deque()
         self._first_needed = 0
         self._files = 0
         self._size_bytes = 0
@@ -109,12 +104,15 @@ class Journal:
         assert contents.damage is None, contents.damage
         for found in contents.files:
             file = self._file_system.open(found.path)
-            self._used.append(_Used(file, found.end_number, found.end_position))
+            self._used.append(used := JournalFile(file))
+            used.end_number, used.position = found.end_number, found.end_position
+            used.add_left_over(file.size)
             file.sync()  # the last entry of a killed process may be in the page cache only
             self._size_bytes += file.size
         self._remove_witness()
         for path in contents.unused:  # replaying may need the room
             self._file_system.remove(path)
+        self._file_system.sync_directory(self.directory)  # or their obsolete entries could return
         self._token = contents.token
         self._first_needed = contents.first_needed
         self._files = len(self._used)
@@ -166,13 +164,14 @@ class Journal:
             return False
         size_bytes = len(body) + _OVERHEAD_BYTES
         if not self._used or self._used[-1].position + size_bytes > self._used[-1].file.size:
-            file = next((spare for spare in list(self._spare) if spare.size >= size_bytes), None)
-            if file is None:
+            spare = next((each for each in list(self._spare) if each.file.size >= size_bytes), None)
+            if spare is None:
                 self.wants_file = self._files < len(self.file_bytes)
                 self.is_half_full = not self.wants_file and len(self._used) > 1
                 return False
-            self._spare.remove(file)
-            self._used.append(_Used(file, self.next_number))
+            self._spare.remove(spare)
+            spare.begin_pass(self.next_number)
+            self._used.append(spare)
             self._measure()
         self._append(body, self._first_needed)
         return True
@@ -184,14 +183,28 @@ class Journal:
             raise OSError(errno.ENOSPC, "there was no free space at startup")
         self._append(b"", number)
         self._first_needed = number
+        for used in self._used:
+            used.release(number)
         while self._used[0].end_number <= number:
-            self._spare.append(self._used.popleft().file)
+            self._spare.append(self._used.popleft())
         self._measure()
+
+    def scrub(self, number: int) -> bool:
+        """Zero a part of what ``release(number)`` and earlier releases have made obsolete.
+
+        Returns ``False`` once nothing is left. Raises :exc:`OSError`.
+        """
+        return any(each.scrub(number) for each in (*self._used, *self._spare))
 
     def _append(self, body: bytes, first_needed: int) -> None:
         used, number = self._used[-1], self.next_number
         buffers = encode_entry(self._token, number=number, first_needed=first_needed, body=body)
-        overwrite_bad_blocks(used.file, used.position, buffers)
+        try:
+            overwrite_bad_blocks(used.file, used.position, buffers)
+        except OSError:
+            used.add_left_over(used.position + sum(map(len, buffers)))
+            raise
+        used.starts.append(used.position)
         used.position += ENTRY_HEADER_BYTES + len(body)
         used.end_number = self.next_number = number + 1
         if not self._spare and 2 * used.position > used.file.size:
@@ -233,7 +246,7 @@ class Journal:
         with suppress(OSError):  # the next checkpoint reports a disk that has failed
             self.sync_witness()
         self._files += 1
-        self._spare.append(file)
+        self._spare.append(JournalFile(file))
         self.wants_file = False
         return True
 
@@ -244,8 +257,8 @@ class Journal:
 
     def close(self) -> None:
         """Give the descriptors back."""
-        for file in (*(used.file for used in self._used), *self._spare):
-            file.close()
+        for each in (*self._used, *self._spare):
+            each.file.close()
         if self._witness is not None:
             self._witness.close()
         self._witness, self._size_bytes = None, 0

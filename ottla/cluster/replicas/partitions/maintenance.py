@@ -348,6 +348,8 @@ class Maintenance:
         with suppress(StorageError):  # which the logs report; the recovery points stay behind
             await self._rounds.logs.checkpoint(in_background=True)
         await self._on_log_thread(partial(self._logs.checkpoint, self._replicas.high_watermarks()))
+        with suppress(StorageError):  # the next checkpoint continues
+            await self._rounds.logs.checkpoints.scrub_aged()
 
     async def _checkpoint_after_syncs(self) -> None:
         await self._rounds.barrier()

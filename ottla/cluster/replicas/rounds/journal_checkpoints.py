@@ -4,6 +4,9 @@ A *checkpoint* syncs the logs that have journal entries, a few at a time and con
 rounds, and then releases the entries. A checkpoint is required before such a log is truncated, and
 before a log is created after such a log was deleted. Otherwise replay would restore removed
 records.
+
+Released entries may have records that were deleted since, so *scrubbing* overwrites them with
+zeros. Periodic scrubbing is one period behind: by then, a busy broker has overwritten them anyway.
 """
 
 from __future__ import annotations
@@ -44,6 +47,9 @@ class JournalCheckpoints:
         self.has_failed_entry = False
         """Whether a write failed. The journal takes no round until a checkpoint replaces it."""
         self._parts = 0
+        self._released_below = 0
+        self._aged_below = 0
+        """The entries below this number were released at the last :meth:`scrub_aged`."""
         self._waiters = 0
         """The calls of :meth:`make` that are not in the background."""
         self._lock = asyncio.Lock()
@@ -122,10 +128,14 @@ class JournalCheckpoints:
             await self._writer.release(number)
         except StorageError as error:
             self.has_failed_entry = True
-            if not isinstance(error, TransientStorageError):
-                for flushes in list(self._logs.values()):
-                    flushes.failed(error)
+            self._report(error)
             raise
+        self._released_below = number
+
+    def _report(self, error: StorageError) -> None:
+        if not isinstance(error, TransientStorageError):
+            for flushes in list(self._logs.values()):
+                flushes.failed(error)
 
     async def _sync_all(self, logs: Sequence[LogFlushes]) -> None:
         for first in range(0, len(logs), CHECKPOINT_LOGS_AT_ONCE):
@@ -157,3 +167,22 @@ class JournalCheckpoints:
                 # The logs have reported it. Meanwhile the journal fills up, and they are synced.
                 await asyncio.sleep(1)
             self._due.clear()
+
+    # --- Scrubbing ---
+
+    async def scrub(self) -> None:
+        """Zero all released entries; raises :exc:`StorageError`."""
+        await self._scrub_below(self._released_below)
+
+    async def scrub_aged(self) -> None:
+        """Zero the entries that were released at the previous call; raises as :meth:`scrub`."""
+        number, self._aged_below = self._aged_below, self._released_below
+        await self._scrub_below(number)
+
+    async def _scrub_below(self, number: int) -> None:
+        if self._writer is not None:
+            try:
+                await self._writer.scrub(number)
+            except StorageError as error:
+                self._report(error)
+                raise

@@ -24,7 +24,7 @@ GROW_AGAIN_S: Final = 10.0
 Receiver: TypeAlias = Callable[[WriteOutcome], None]
 
 Job: TypeAlias = tuple[Callable[[], bool], Receiver] | None
-"""Work that returns whether the journal had space, and its receiver; or the request to stop."""
+"""Work that returns whether it wrote anything, and its receiver; or the request to stop."""
 
 
 class JournalWriter:
@@ -73,16 +73,28 @@ class JournalWriter:
 
     async def release(self, number: int) -> None:
         """Make the entries below ``number`` obsolete; raises :exc:`StorageError`."""
-        outcome: asyncio.Future[WriteOutcome] = self._loop.create_future()
 
         def release() -> bool:
             self.journal.release(number)
             return True
 
+        await self._perform(release)
+
+    async def scrub(self, number: int) -> None:
+        """Zero the released entries below ``number``; raises :exc:`StorageError`.
+
+        Each step is a job of its own, so a round waits for at most one.
+        """
+        while await self._perform(partial(self.journal.scrub, number)):
+            pass
+
+    async def _perform(self, work: Callable[[], bool]) -> bool:
+        outcome: asyncio.Future[WriteOutcome] = self._loop.create_future()
         self._given += 1
-        self._worker.put((release, lambda it: None if outcome.done() else outcome.set_result(it)))
+        self._worker.put((work, lambda it: None if outcome.done() else outcome.set_result(it)))
         if isinstance(result := await outcome, WriteFailed):
             raise result.error
+        return isinstance(result, Written)
 
     def _work(self) -> Rounds[Job]:
         journal = self.journal

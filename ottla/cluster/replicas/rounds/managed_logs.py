@@ -97,6 +97,15 @@ class ManagedLogs:
         """Sync the logs that have entries now, and release these; raises :exc:`StorageError`."""
         await self.checkpoints.make(in_background=in_background)
 
+    async def scrub_journal(self) -> None:
+        """Wait until the journal's files have no byte of the batches that were appended so far.
+
+        Raises :exc:`StorageError` if the disk failed or is full.
+        """
+        await self._rounds.barrier()
+        await self.checkpoint()
+        await self.checkpoints.scrub()
+
     async def before_creation(self) -> None:
         """Wait until no entry of a deleted log can be mistaken for an entry of a new one.
 
