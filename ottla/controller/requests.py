@@ -20,6 +20,7 @@ from ottla.model.administration import ConfigChange, PlannedMove
 from ottla.model.archive import Archive
 from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion
+from ottla.model.erasures import Erasure
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -338,6 +339,16 @@ class RecordDeletions(TypedRequest[None], frozen=True, kw_only=True):
     """A leader reports deletions that all in-sync replicas have stored."""
 
     deletions: tuple[Deletion, ...]
+
+
+class RecordErasure(TypedRequest[None], frozen=True, kw_only=True):
+    """Add an erasure. The controller sets its time, and which of its topics are compacted.
+
+    Rejected: ``POLICY_VIOLATION``, ``INVALID_REQUEST``, ``INVALID_TOPIC_EXCEPTION``,
+    ``UNKNOWN_TOPIC_OR_PARTITION``, ``UNKNOWN_TOPIC_ID``.
+    """
+
+    erasure: Erasure
 
 
 class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
@@ -741,6 +752,7 @@ Request = (
     | SetDraining
     | AlterPartitions
     | RecordDeletions
+    | RecordErasure
     | ReportLogs
     | ListReportedLogs
     | Reassign

@@ -20,6 +20,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.controller.archive_records import archive_in, cluster_archive_in
+from ottla.controller.erasure_records import erasure_in
 from ottla.controller.indexes import Indexes
 from ottla.controller.records import (
     acl_in,
@@ -36,6 +37,7 @@ from ottla.controller.schema_records import REGISTRY_KINDS, RegistryReplay
 from ottla.model.acls import Acl
 from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
+from ottla.model.erasures import Erasure
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.ids import (
     NO_BROKER,
@@ -117,6 +119,7 @@ class Replay:
         self._move_goals = state.image.move_goals
         self._archive = state.image.archive
         self._server_plan = state.image.server_plan
+        self._erasures: list[Erasure] = []
         self._data_protection = state.image.data_protection
         self._user_credentials: dict[UserMechanism, ScramCredential | None] = {}
         self._client_quotas: dict[QuotaEntity, Mapping[str, float] | None] = {}
@@ -164,6 +167,7 @@ class Replay:
             archive=self._archive,
             server_plan=self._server_plan,
             data_protection=self._data_protection,
+            erasures=self._image.erasures + tuple(self._erasures),
             user_credentials=with_changes(self._image.user_credentials, self._user_credentials),
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -281,6 +285,9 @@ class Replay:
 
     def _server_plan_recorded(self, whole: pb.MetadataRecord) -> None:
         self._server_plan = server_plan_in(whole.server_plan_recorded)
+
+    def _erasure_recorded(self, whole: pb.MetadataRecord) -> None:
+        self._erasures.append(erasure_in(whole.erasure_recorded))
 
     def _broker_config_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.broker_config_changed
@@ -461,6 +468,7 @@ class Replay:
         "broker_unregistered": _broker_unregistered,
         "data_protection_changed": _data_protection_changed,
         "server_plan_recorded": _server_plan_recorded,
+        "erasure_recorded": _erasure_recorded,
         "broker_config_changed": _broker_config_changed,
         "client_quota_changed": _client_quota_changed,
         "group_config_changed": _group_config_changed,

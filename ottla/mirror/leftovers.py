@@ -106,7 +106,7 @@ async def committed_records(
 
 
 async def _scheduled_counts(source: Source, cluster: SourceCluster) -> Counter[str]:
-    """Count by topic; see :mod:`ottla.coordinator.scheduling.records` for the keys."""
+    """Count by topic; see :mod:`ottla.record.scheduled_records` for the keys."""
     is_waiting: dict[bytes, bool] = {}
     fetches_left = SCHEDULED_BYTES_MAX // MIB + len(cluster.scheduled)
     for place, bounds in (await source.bounds(cluster.scheduled)).items():

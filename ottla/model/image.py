@@ -19,6 +19,7 @@ from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.demotion import Demotion
+from ottla.model.erasures import Erasure
 from ottla.model.ids import (
     NO_BROKER,
     NO_BROKER_EPOCH,
@@ -279,6 +280,8 @@ class ClusterImage:
     """The cluster's archive; ``None`` until the cluster has a store and a topic to archive."""
     server_plan: ServerPlan | None = None
     """The plan that ``ottla server install`` has recorded; ``None`` if there is none."""
+    erasures: tuple[Erasure, ...] = field(default=(), repr=False)
+    """All erasures that were ever requested, oldest first."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

@@ -251,7 +251,11 @@ def stand_in(key: bytes) -> bytes:
 
 def latest_timestamp_delta(records: bytes, starts: Iterable[int]) -> int:
     """Return how much later than its batch the latest of the records at ``starts`` is."""
-    latest = _INT64_MIN
+    return max(timestamp_deltas(records, starts), default=_INT64_MIN)
+
+
+def timestamp_deltas(records: bytes, starts: Iterable[int]) -> Iterator[int]:
+    """Yield how much later than its batch each of the records at ``starts`` is."""
     for start in starts:
         position = start
         while records[position] > _ONE_BYTE:  # length
@@ -264,8 +268,7 @@ def latest_timestamp_delta(records: bytes, starts: Iterable[int]) -> int:
             delta = (records[position + 1] << 6) + (byte >> 1) - 64
         else:
             delta, _ = read_varlong(records, position)
-        latest = max(latest, delta)
-    return latest
+        yield delta
 
 
 def with_timestamp_delta(records: bytes, start: int, end: int, *, later_by: int) -> bytes:

@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed", "erasure_recorded")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -75,6 +75,7 @@ class MetadataRecord(_message.Message):
     VOTERS_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_RECORDED_FIELD_NUMBER: _ClassVar[int]
     controller_elected: ControllerElected
     broker_registered: BrokerRegistered
     broker_fencing_changed: BrokerFencingChanged
@@ -106,7 +107,8 @@ class MetadataRecord(_message.Message):
     voters_changed: VotersChanged
     archive_changed: ArchiveChanged
     cluster_archive_changed: ClusterArchiveChanged
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ...) -> None: ...
+    erasure_recorded: ErasureRecorded
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ..., erasure_recorded: _Optional[_Union[ErasureRecorded, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -581,3 +583,53 @@ class ClusterArchiveChanged(_message.Message):
     claims: _containers.RepeatedScalarFieldContainer[str]
     directory_ids: _containers.RepeatedScalarFieldContainer[bytes]
     def __init__(self, prefix: _Optional[str] = ..., claims: _Optional[_Iterable[str]] = ..., directory_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class ErasureRecorded(_message.Message):
+    __slots__ = ("erasure_id", "topics", "requested_at_ms", "user", "salt", "key_digests", "from_ms", "until_ms", "records", "readers", "knows_readers")
+    class Partition(_message.Message):
+        __slots__ = ("partition", "leader_epoch", "start_offset", "end_offset")
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+        START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        partition: int
+        leader_epoch: int
+        start_offset: int
+        end_offset: int
+        def __init__(self, partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+    class Topic(_message.Message):
+        __slots__ = ("topic_id", "name", "kind", "is_compacted", "partitions")
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        KIND_FIELD_NUMBER: _ClassVar[int]
+        IS_COMPACTED_FIELD_NUMBER: _ClassVar[int]
+        PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+        topic_id: bytes
+        name: str
+        kind: int
+        is_compacted: bool
+        partitions: _containers.RepeatedCompositeFieldContainer[ErasureRecorded.Partition]
+        def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., kind: _Optional[int] = ..., is_compacted: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[ErasureRecorded.Partition, _Mapping]]] = ...) -> None: ...
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    REQUESTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    SALT_FIELD_NUMBER: _ClassVar[int]
+    KEY_DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    READERS_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_READERS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: str
+    topics: _containers.RepeatedCompositeFieldContainer[ErasureRecorded.Topic]
+    requested_at_ms: int
+    user: str
+    salt: bytes
+    key_digests: bytes
+    from_ms: int
+    until_ms: int
+    records: int
+    readers: _containers.RepeatedScalarFieldContainer[str]
+    knows_readers: bool
+    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureRecorded.Topic, _Mapping]]] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., salt: _Optional[bytes] = ..., key_digests: _Optional[bytes] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Iterable[str]] = ..., knows_readers: _Optional[bool] = ...) -> None: ...

@@ -147,7 +147,7 @@ async def test_schema_id_from_after_the_backup_is_not_reused(world, source):
 def test_every_part_of_the_metadata_is_either_restored_or_left_out_on_purpose():
     restored = {
         *("topics", "topic_names", "broker_configs", "group_configs", "client_quotas", "acls"),
-        *("user_credentials", "data_protection", "registry", "metadata_level"),
+        *("user_credentials", "data_protection", "registry", "erasures", "metadata_level"),
     }
     of_the_source = {
         *("cluster_id", "metadata_offset", "controller_id", "controller_epoch", "brokers"),

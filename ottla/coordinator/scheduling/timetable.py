@@ -37,12 +37,13 @@ from ottla.coordinator.scheduling.entries import (
     entry_offset,
     make_entry,
 )
-from ottla.coordinator.scheduling.records import BARRIER_KEY, Payload, Target, due_ms_of
+from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.model.errors import OttlaError, TopicFullError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, KIB
 from ottla.record.builder import BatchBuilder
 from ottla.record.key_hash import partition_for_key
+from ottla.record.scheduled_records import Payload, due_ms_of
 
 ROUND_RECORDS_MAX: Final = 400
 """Entries taken or tombstones written at a time: a few milliseconds of work."""

@@ -65,6 +65,7 @@ from ottla.controller.requests import (
     Reassignment,
     RecordDataProtection,
     RecordDeletions,
+    RecordErasure,
     RecordServerPlan,
     RegisterBroker,
     RegisterSchema,
@@ -89,6 +90,7 @@ from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMov
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
 from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.erasures import Erasure, PartitionReach, TopicReach
 from ottla.model.errors import (
     ERRORS_BY_CODE,
     InvalidRequestError,
@@ -248,6 +250,28 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
             restricts_clients=st.booleans(),
             requires_logins=st.booleans(),
             enforces_rules=st.booleans(),
+        ),
+    ),
+    RecordErasure: st.builds(
+        RecordErasure,
+        erasure=st.builds(
+            Erasure,
+            erasure_id=TEXT,
+            topics=several(
+                st.builds(
+                    TopicReach,
+                    topic_id=st.uuids(),
+                    name=TEXT,
+                    kind=...,
+                    partitions=several(
+                        st.builds(
+                            PartitionReach, partition=INT32, leader_epoch=INT32, end_offset=INT64
+                        )
+                    ),
+                )
+            ),
+            key_digests=st.binary(max_size=24),
+            from_ms=st.none() | INT64,
         ),
     ),
     RecordServerPlan: st.builds(
@@ -419,6 +443,7 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     ),
     UnregisterBroker: st.none(),
     RecordDataProtection: st.none(),
+    RecordErasure: st.none(),
     RecordServerPlan: st.none(),
     SetDemotion: st.none(),
     SetDraining: st.none(),

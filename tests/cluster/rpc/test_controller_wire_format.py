@@ -62,6 +62,7 @@ from ottla.controller.requests import (
     Reassignment,
     RecordDataProtection,
     RecordDeletions,
+    RecordErasure,
     RecordServerPlan,
     RegisterBroker,
     RegisterSchema,
@@ -84,6 +85,7 @@ from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.archive import Archive, ArchivedEpoch
 from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.erasures import Erasure
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import (
     BrokerEpoch,
@@ -240,6 +242,10 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
     (
         SetDemotion(broker_id=BrokerId(1), demotion=Demotion(cause=DemotionCause.DISK)),
         "0807a00102820606080112020802",
+    ),
+    (
+        RecordErasure(erasure=Erasure(erasure_id="a", topics=(), from_ms=0)),
+        "0807a00102a206070a050a01613800",
     ),
     (
         RecordServerPlan(

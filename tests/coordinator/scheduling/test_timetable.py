@@ -7,13 +7,7 @@ from uuid import UUID
 import msgspec
 
 from ottla.coordinator.scheduling.entries import DueQueue, EntryIndex, make_entry
-from ottla.coordinator.scheduling.records import (
-    Payload,
-    Target,
-    payload_of,
-    stored_key,
-    stored_value,
-)
+from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.timetable import (
     LANE_DELIVERIES_MAX,
     REJECTED_RETRY_MS,
@@ -25,6 +19,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
 from ottla.record.key_hash import partition_for_key
 from ottla.record.records import iterate_records
+from ottla.record.scheduled_records import Payload, payload_of, stored_key, stored_value
 
 TOPIC_ID = UUID(int=1)
 

@@ -20,7 +20,7 @@ from ottla.cluster.coordination.scheduling.schedule import (
 )
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.scheduling.entries import entry_due_ms, entry_offset
-from ottla.coordinator.scheduling.records import BARRIER_KEY, stored_key, stored_value
+from ottla.coordinator.scheduling.records import BARRIER_KEY
 from ottla.coordinator.scheduling.timetable import Due
 from ottla.model.jobs import (
     SCHEDULED_PAGE_BYTES_MAX,
@@ -30,6 +30,7 @@ from ottla.model.jobs import (
     ScheduledRecord,
 )
 from ottla.model.replacing import replace
+from ottla.record.scheduled_records import stored_key, stored_value
 from ottla.runtime.scheduler import give_way
 
 SCAN_ENTRIES: Final = 1_000

@@ -27,7 +27,7 @@ from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.scheduling.records import BARRIER_KEY, Target, payload_of
+from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.coordinator.scheduling.requests import Sequences
 from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
 from ottla.model.errors import NotCoordinatorError, OttlaError
@@ -35,6 +35,7 @@ from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.records import iterate_records
+from ottla.record.scheduled_records import payload_of
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import Work, give_way
 from ottla.runtime.waiting import wait_for_event

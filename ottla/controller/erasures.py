@@ -1,0 +1,177 @@
+"""Decides whether an erasure is added to the metadata log.
+
+The broker that receives a request asks the leaders for their end offsets, and replaces the keys by
+digests. So the controller never sees a key.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from ottla.config.protection import check_unprotected
+from ottla.config.share_settings import allows_dead_letters
+from ottla.config.topic_settings import effective_value
+from ottla.controller.decisions import STEP_BYTES_MAX, Decision, decided, step_bytes
+from ottla.controller.erasure_records import erasure_recorded
+from ottla.controller.requests import RecordErasure
+from ottla.controller.state import MetadataState
+from ottla.controller.topic_rules import ElectionRules
+from ottla.model import dead_letters
+from ottla.model.erasures import (
+    DIGEST_BYTES,
+    ERASURE_BYTES_MAX,
+    ERASURES_MAX,
+    KEYS_PER_ERASURE_MAX,
+    PARTITIONS_PER_ERASURE_MAX,
+    SALT_BYTES,
+    Erasure,
+    ReachKind,
+    TopicReach,
+)
+from ottla.model.errors import (
+    InvalidRequestError,
+    InvalidTopicError,
+    PolicyViolationError,
+    UnknownTopicOrPartitionError,
+)
+from ottla.model.image import ClusterImage, TopicImage
+from ottla.model.metadata_levels import ERASURES, VERSIONS
+from ottla.model.replacing import replace
+from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS, replaced_topic_error
+
+_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+
+
+def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
+    """Return the named topics, and those that may have copies of their records.
+
+    Raises an :exc:`OttlaError` if records cannot be erased from one of the named topics.
+    """
+    _check_level(image)
+    named = [_erasable(image, name, ReachKind.NAMED) for name in dict.fromkeys(names)]
+    reached = [(topic, ReachKind.NAMED) for topic in named]
+    for name, topic in sorted(image.topics.items()):
+        if name == SCHEDULED_RECORDS:
+            reached.append((topic, ReachKind.SCHEDULED))
+        elif name.startswith(dead_letters.TOPIC_PREFIX) or allows_dead_letters(topic.configs):
+            reached.append((topic, ReachKind.DEAD_LETTERS))
+    return reached
+
+
+def record_erasure(
+    state: MetadataState, request: RecordErasure, *, rules: ElectionRules, wall_ms: int
+) -> Decision[None]:
+    """Decide to add an erasure. Repeating a request changes nothing."""
+    image, erasure = state.image, request.erasure
+    _check_level(image)
+    _check_selection(erasure)
+    known = next((each for each in image.erasures if each.erasure_id == erasure.erasure_id), None)
+    if known is not None:
+        if _selection(known) != _selection(erasure):
+            raise InvalidRequestError(
+                f"another erasure has the id {erasure.erasure_id!r}; choose a new id"
+            )
+        return decided(state, None)
+    topics = tuple(_checked(image, topic, rules) for topic in erasure.topics)
+    erasure = replace(erasure, topics=topics, requested_at_ms=wall_ms)
+    step = (erasure_recorded(erasure),)
+    partitions = sum(len(topic.partitions) for topic in topics)
+    if partitions > PARTITIONS_PER_ERASURE_MAX or step_bytes(step) > STEP_BYTES_MAX:
+        raise InvalidRequestError(
+            f"an erasure of {erasure.key_count} keys in {partitions} partitions is too large; "
+            "divide the keys or the topics among several erasures"
+        )
+    size_bytes = sum(each.size_bytes for each in (*image.erasures, erasure))
+    if len(image.erasures) >= ERASURES_MAX or size_bytes > ERASURE_BYTES_MAX:
+        raise PolicyViolationError(
+            f"the cluster keeps {len(image.erasures)} erasures of {size_bytes} bytes, and has room "
+            f"for {ERASURES_MAX} of {ERASURE_BYTES_MAX} bytes; mirror its topics to a new cluster"
+        )
+    return decided(state, None, step)
+
+
+def _selection(erasure: Erasure) -> tuple[object, ...]:
+    names = [topic.name for topic in erasure.topics if topic.kind is ReachKind.NAMED]
+    return names, erasure.salt, erasure.key_digests, erasure.from_ms, erasure.until_ms
+
+
+def _check_level(image: ClusterImage) -> None:
+    if image.metadata_level < ERASURES:
+        raise PolicyViolationError(
+            f"erasing needs Ottla {VERSIONS[ERASURES]} on all brokers; run "
+            "`ottla cluster finish-upgrade` first"
+        )
+
+
+def _check_selection(erasure: Erasure) -> None:
+    if not _ID.fullmatch(erasure.erasure_id):
+        raise InvalidRequestError(
+            f"{erasure.erasure_id[:100]!r} is not a valid id of an erasure; use 1 to 64 letters, "
+            "digits, '.', '_' and '-', and begin with a letter or digit"
+        )
+    if not any(topic.kind is ReachKind.NAMED for topic in erasure.topics):
+        raise InvalidRequestError("the erasure names no topic; specify at least one")
+    if erasure.key_count > KEYS_PER_ERASURE_MAX:
+        raise InvalidRequestError(
+            f"the erasure has {erasure.key_count} keys; erase at most {KEYS_PER_ERASURE_MAX} at a "
+            "time"
+        )
+    digests = erasure.key_digests
+    if erasure.salt and not digests:  # It would erase the records of all keys.
+        raise InvalidRequestError("the list of keys to erase is empty; specify at least one key")
+    if digests and (len(digests) % DIGEST_BYTES or len(erasure.salt) != SALT_BYTES):
+        raise InvalidRequestError(
+            f"the erasure has {len(digests)} bytes of digests and {len(erasure.salt)} of salt; "
+            f"specify {DIGEST_BYTES} for each key, and {SALT_BYTES} of salt"
+        )
+    from_ms, until_ms = erasure.from_ms, erasure.until_ms
+    if from_ms is not None and until_ms is not None and from_ms >= until_ms:
+        raise InvalidRequestError(
+            f"the range of times from {from_ms} until {until_ms} is empty; specify an end that is "
+            "later than the start"
+        )
+
+
+def _erasable(image: ClusterImage, name: str, kind: ReachKind) -> TopicImage:
+    topic = image.topics.get(name)
+    if topic is None:
+        raise UnknownTopicOrPartitionError(f"topic {name[:300]!r} does not exist; check its name")
+    if name in INTERNAL_TOPICS and (name, kind) != (SCHEDULED_RECORDS, ReachKind.SCHEDULED):
+        raise InvalidTopicError(
+            f"records cannot be erased from the internal topic {name}; name the topics that "
+            "clients write to"
+        )
+    check_unprotected(name, topic.configs, "erased from")
+    return topic
+
+
+def _checked(image: ClusterImage, reach: TopicReach, rules: ElectionRules) -> TopicReach:
+    """Return the reach with its partitions in order, and with the topic's cleanup policy."""
+    topic = _erasable(image, reach.name, reach.kind)
+    if topic.topic_id != reach.topic_id:
+        raise replaced_topic_error(reach.name)
+    partitions = sorted(reach.partitions, key=lambda each: each.partition)
+    for each in partitions:
+        if not 0 <= each.partition < len(topic.partitions):
+            raise UnknownTopicOrPartitionError(
+                f"topic {topic.name!r} has no partition {each.partition}: it has "
+                f"{len(topic.partitions)}, numbered from 0"
+            )
+        epoch = topic.partitions[each.partition].leader_epoch
+        if not 0 <= each.start_offset <= each.end_offset or each.leader_epoch > epoch:
+            raise InvalidRequestError(
+                f"partition {each.partition} of {topic.name!r} has no offsets from "
+                f"{each.start_offset} to {each.end_offset} in leader epoch {each.leader_epoch}; "
+                "specify a start that is not after the end"
+            )
+    if len({each.partition for each in partitions}) < len(partitions):
+        raise InvalidRequestError(
+            f"the erasure has several ranges in one partition of {topic.name!r}; erase each range "
+            "separately"
+        )
+    policy = effective_value(
+        "cleanup.policy", topic_configs=topic.configs, broker_configs=rules.broker_configs
+    )
+    return replace(reach, partitions=tuple(partitions), is_compacted="compact" in policy)
