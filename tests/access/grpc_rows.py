@@ -58,6 +58,7 @@ BETWEEN_BROKERS = {
     "Controller.Submit",
     "Forwarding.Forward",
     "Disks.MeasureDisk",
+    "Holdings.ListHoldings",
     "Lags.MeasureLags",
     "Probes.GetStanding",
     "Probes.ProbeLink",
