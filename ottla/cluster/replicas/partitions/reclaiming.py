@@ -7,13 +7,15 @@ That takes a copy of the kept records (:mod:`ottla.storage.log.splitting`), so i
   also applies retention exactly (:mod:`ottla.storage.log.exact_retention`).
 * Records were deleted on request, or the partition was opened recently and may have missed an
   urgent time. Then the copy may be at most twice as large as what it frees.
+* Records that were deleted on request have been in the first segment for an hour. They may be
+  personal data, so that split is made however little it frees.
 
-In a steady state neither holds, and segments are deleted whole.
+In a steady state none of these holds, and segments are deleted whole.
 
 For the first three causes the partition is also *short of space*, and loses finished jobs that no
 retention would delete. So a disk must then be short with the reserve that peers confirm, too.
 
-A split must free at least one *step*, a sixteenth of the log. Its pieces have that size too, so
+Any other split must free at least one *step*, a sixteenth of the log. Pieces have that size too, so
 they are later deleted whole, and are not copied again.
 """
 
@@ -49,6 +51,10 @@ from ottla.storage.segment.damage import DamagedLogError
 URGENT_MS: Final = 600_000
 """How long space stays urgent after its cause. That covers the upload of a segment to the archive,
 the splits of many partitions, and the rest of a backlog whose first part has ended the shortage."""
+
+DELETED_KEPT_MAX_MS: Final = 3_600_000
+"""How long records that were deleted on request may stay in a segment. It also limits the copies
+for that reason to one segment per partition in this time."""
 
 LOOK_INTERVAL_MS: Final = 5_000
 """Between two searches for segments to split, unless retention has just deleted records."""
@@ -88,6 +94,8 @@ class _Watched(Struct):
     opened_ms: int
     short_until_ms: int = -1
     urgent_until_ms: int = -1
+    deleted_since: tuple[int, int] | None = None
+    """The base offset of a first segment with records deleted on request, and since when."""
 
 
 class Reclaimer:
@@ -208,11 +216,15 @@ class Reclaimer:
         urgent = set(self.urgent)
         for partition in filter(self._is_usable, self.urgent):
             self._keep_segments_small(partition)
+        overdue = {each.partition for each in self._watched.values() if self._is_overdue(each)}
         candidates = [
             watched.partition
             for watched in self._watched.values()
-            if self._has_deleted_records(watched.partition)
-            and (watched.partition in urgent or self._has_lesser_reason(watched))
+            if watched.partition in overdue
+            or (
+                self._has_deleted_records(watched.partition)
+                and (watched.partition in urgent or self._has_lesser_reason(watched))
+            )
         ]
         if not candidates:
             return
@@ -222,8 +234,12 @@ class Reclaimer:
                 self._log_thread, partial(_measure, candidates)
             )
             if self._is_usable(partition)
-            and first.deleted_bytes >= _step_bytes(partition)
-            and (partition in urgent or first.kept_bytes <= 2 * first.deleted_bytes)
+            and first.deleted_bytes >= (1 if partition in overdue else _step_bytes(partition))
+            and (
+                partition in urgent
+                or partition in overdue
+                or first.kept_bytes <= 2 * first.deleted_bytes
+            )
         ]
         for partition, _ in chosen:
             if partition.log.segment_count == 1:
@@ -256,10 +272,26 @@ class Reclaimer:
         )
 
     def _has_lesser_reason(self, watched: _Watched) -> bool:
-        image = self._replicas.image.partition(watched.partition.topic_partition)
-        base_offset = watched.partition.log.segments.all[0].base_offset
-        is_requested = image is not None and base_offset < image.deleted_before
-        return is_requested or self._clock.now_ms() < watched.opened_ms + URGENT_MS
+        is_new = self._clock.now_ms() < watched.opened_ms + URGENT_MS
+        return is_new or self._is_requested(watched.partition)
+
+    def _is_requested(self, partition: Partition) -> bool:
+        image = self._replicas.image.partition(partition.topic_partition)
+        return (
+            image is not None and partition.log.segments.all[0].base_offset < image.deleted_before
+        )
+
+    def _is_overdue(self, watched: _Watched) -> bool:
+        """Track how long the first segment has had records that were deleted on request."""
+        partition, now_ms = watched.partition, self._clock.now_ms()
+        if not self._is_requested(partition):
+            watched.deleted_since = None
+            return False
+        base_offset = partition.log.segments.all[0].base_offset
+        if watched.deleted_since is None or watched.deleted_since[0] != base_offset:
+            watched.deleted_since = base_offset, now_ms
+        is_late = now_ms - watched.deleted_since[1] >= DELETED_KEPT_MAX_MS
+        return is_late and self._is_usable(partition)
 
     def _is_usable(self, partition: Partition) -> bool:
         return (

@@ -6,7 +6,7 @@ import pytest
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.maintenance import RETENTION_WHILE_FULL_MS
-from ottla.cluster.replicas.partitions.reclaiming import URGENT_MS
+from ottla.cluster.replicas.partitions.reclaiming import DELETED_KEPT_MAX_MS, URGENT_MS
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
@@ -200,6 +200,21 @@ async def test_deletion_on_request_frees_space_unless_most_would_be_copied(world
     await world.maintain(DELETE_DELAY_MS)
 
     assert world.batches_on_disk() == left
+
+
+@pytest.mark.parametrize("value_bytes", [1, 50_000])
+async def test_one_record_deleted_on_request_leaves_the_disk_after_an_hour(world, value_bytes):
+    kept = batch(bytes(value_bytes))
+    for each in [batch(b"secret")] + [kept] * 20:
+        await world.appended(each)
+    world.write_behind()
+    world.partition().delete_records_before(Offset(1))
+    await world.change_partition("web", 0, deleted_before=1)
+
+    for passed_ms in (RETENTION_WHILE_FULL_MS, DELETED_KEPT_MAX_MS, DELETE_DELAY_MS):
+        await world.maintain(passed_ms)
+
+    assert world.batches_on_disk() == 20 * len(kept) / len(BATCH)
 
 
 async def follow_leader_that_starts_at(world, offset):
