@@ -37,6 +37,9 @@ SEGMENT_BYTES: Final = 16 * MIB
 TOMBSTONE_RETENTION_MS: Final = 600_000
 """Longer than a leader takes to load the log, which must see each record's tombstone."""
 
+COMPACTION_LAG_MAX_MS: Final = 86_400_000
+"""How long a delivered or cancelled record may stay on disk. A quiet log would keep it for ever."""
+
 
 def wire_scheduler(
     config: BrokerConfig,
@@ -56,7 +59,10 @@ def wire_scheduler(
         replication_factor=config.transactions.topic_replication_factor,
         min_isr=config.transactions.topic_min_isr,
         segment_bytes=SEGMENT_BYTES,
-        more_configs={"delete.retention.ms": str(TOMBSTONE_RETENTION_MS)},
+        more_configs={
+            "delete.retention.ms": str(TOMBSTONE_RETENTION_MS),
+            "max.compaction.lag.ms": str(COMPACTION_LAG_MAX_MS),
+        },
         voters=len(config.quorum.ids(config.node.node_id)),
         created=TOPIC_CREATED,
         not_created=TOPIC_NOT_CREATED,
