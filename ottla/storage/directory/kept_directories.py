@@ -51,16 +51,16 @@ class KeptDirectories:
         self._damaged_at_start: tuple[str, ...] = ()
         """The directories of damaged replicas that existed when the logs were opened."""
         self._topics_of: dict[str, TopicId | None] = {}
-        """The topic of each stray or damaged directory; ``None`` if its files do not tell."""
+        """The topic of each kept directory; ``None`` if its files do not tell."""
 
     def found(self, listing: DirectoryListing) -> None:
         """Note the directories that exist when the logs are opened. Waits for the disk."""
         self._damaged_at_start = listing.damaged
-        for name in (*listing.stray, *listing.damaged):
+        for name in listing.kept:
             self.add(self._directory / name)
 
     def add(self, path: Path) -> None:
-        """Note a stray or damaged directory. Waits for the disk."""
+        """Note a kept directory. Waits for the disk."""
         topic_id = None
         with suppress(StorageError):  # an interrupted removal leaves only the id in the name
             topic_id = read_topic_id(path, self._file_system) or TopicId(unique_part(path.name))
@@ -72,7 +72,7 @@ class KeptDirectories:
         return tuple(sorted(filter(self._file_system.exists, paths)))
 
     def take_deleted(self, deleted: DeletedTopics, *, now_ms: int) -> Iterator[Removal]:
-        """Yield the removals of the stray and damaged directories of deleted topics."""
+        """Yield the removals of the kept directories of deleted topics."""
         for name, topic_id in list(self._topics_of.items()):
             if topic_id is not None and topic_id in deleted:
                 del self._topics_of[name]
@@ -111,10 +111,13 @@ class KeptDirectories:
             StorageError: the log is damaged, or the disk is full or failed.
         """
         target = self.unused_name(log.topic_partition, name)
+        topic_id = self._topic_ids.get(log.topic_partition)
         try:
-            return keep_records(log, offset, target, file_system=self._file_system)
+            kept = keep_records(log, offset, target, topic_id, file_system=self._file_system)
         finally:
             self._kept_ends += 1
+        self.add(target)
+        return kept
 
     def truncations(self) -> tuple[KeptTruncation, ...]:
         """List what :meth:`keep_end` has left, also before the start; raises :exc:`OSError`.

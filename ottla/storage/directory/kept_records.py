@@ -3,12 +3,13 @@
     web-0.0f8fad5bd9cb469fa16570867728950e-truncated/
         00000000000000000080.log                          whole batches, as they were in the log
         00000000000000524288.log                          more of them
+        partition.metadata                                the id of their topic
 
 A follower truncates what its leader lacks. If the leader was elected while this replica was
 unavailable, those records may have been acknowledged, and no other replica has them. So an operator
-decides what to do with them; ``ottla log dump --records`` shows them. A broker never reads or
-removes these files. The name ends in ``-uncommitted`` instead if the copy is only a precaution, and
-:func:`list_kept` omits those.
+decides what to do with them; ``ottla log dump --records`` shows them. A broker removes these
+files when their topic is deleted. The name ends in ``-uncommitted`` instead if the copy is only a
+precaution, and :func:`list_kept` omits those.
 """
 
 from __future__ import annotations
@@ -19,12 +20,13 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from ottla.model.administration import KeptTruncation
-from ottla.model.ids import NO_PRODUCER_ID, Offset
+from ottla.model.ids import NO_PRODUCER_ID, Offset, TopicId
 from ottla.model.limits import MIB
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import iterate_batches
 from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_directories import truncated_partition
+from ottla.storage.directory.partition_metadata import FILE_NAME, encode_partition_metadata
 from ottla.storage.format import LOG_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
@@ -43,7 +45,12 @@ class KeptRecords(NamedTuple):
 
 
 def keep_records(
-    log: PartitionLog, offset: Offset, directory: Path, *, file_system: FileSystem
+    log: PartitionLog,
+    offset: Offset,
+    directory: Path,
+    topic_id: TopicId | None,
+    *,
+    file_system: FileSystem,
 ) -> KeptRecords:
     """Copy all batches from the one with ``offset`` to the end of ``log`` into a new ``directory``.
 
@@ -54,6 +61,9 @@ def keep_records(
         StorageError: the log is damaged, or the disk is full or failed.
     """
     try:
+        file_system.make_directory(directory)
+        if topic_id is not None:
+            file_system.replace(directory / FILE_NAME, encode_partition_metadata(topic_id))
         return _copy(log, offset, directory, file_system)
     except OSError as error:
         with suppress(OSError):
@@ -104,7 +114,6 @@ def _size_of(path: Path, file_system: FileSystem) -> int:
 def _copy(
     log: PartitionLog, offset: Offset, directory: Path, file_system: FileSystem
 ) -> KeptRecords:
-    file_system.make_directory(directory)
     first_offset = next_offset = offset
     file: File | None = None
     try:

@@ -145,7 +145,8 @@ class DirectoryListing(NamedTuple):
     """What has the name of a partition, or of a deleted one, and holds something else."""
     damaged: tuple[str, ...]
     """Directories of damaged copies."""
-    stray: tuple[str, ...]
+    kept: tuple[str, ...]
+    """These, and the directories of stray partitions and truncated records."""
     deleted: tuple[str, ...]
     """Directories of deleted partitions; see :func:`remove_deleted_directories`."""
 
@@ -181,9 +182,9 @@ def tidy_data_directory(directory: Path, *, file_system: FileSystem) -> Director
             removed.append(name)
         else:
             ignored.append(name)
-    stray = tuple(filter(is_stray_directory, names))
+    kept = tuple(filter(is_kept_directory, names))
     return DirectoryListing(
-        partitions, tuple(removed), tuple(ignored), tuple(damaged), stray, tuple(deleted)
+        partitions, tuple(removed), tuple(ignored), tuple(damaged), kept, tuple(deleted)
     )
 
 

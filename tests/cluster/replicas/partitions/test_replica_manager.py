@@ -27,6 +27,7 @@ from ottla.model.ids import (
 from ottla.model.image import BrokerImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched
+from ottla.storage.directory.partition_directories import truncated_directory, uncommitted_directory
 from ottla.storage.uuid_text import uuid_to_text
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, SlowDisk, World, broker, partition, until
@@ -364,6 +365,27 @@ async def test_damaged_replica_is_removed_with_its_topic(restarted: World) -> No
     await restarted.maintenance.run_due()
 
     assert not restarted.disk.exists(kept)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_truncated_records_are_removed_with_their_topic(
+    world: World, *, restarts: bool
+) -> None:
+    await world.appended()
+    for name in (truncated_directory, truncated_directory, uncommitted_directory):
+        world.logs.kept.keep_end(world.partition().log, Offset(0), name)
+    topic_id = world.image.topics["web"].topic_id
+
+    if restarts:
+        world.disk.crash()
+        await kept_after_start(world.disk, topic_id)
+    else:
+        deleted = DeletedTopics().with_added(topic_id)
+        await world.publish(topics={}, topic_names={}, deleted_topics=deleted)
+        world.clock.passed_ms += 3_600_000
+        await world.maintenance.run_due()
+
+    assert not [name for name in world.disk.list(DIRECTORY) if name.startswith("web-")]
 
 
 async def with_another_topic_id(world: World) -> TopicId:

@@ -277,6 +277,18 @@ async def test_records_of_a_log_that_cannot_be_opened_are_held_until_it_can():
     assert disk.list(DIRECTORY / "journal.held") == []
 
 
+async def test_held_records_are_removed_with_their_topic():
+    disk = without_unsynced_records(await crashed_after(three_more))
+    disk.fail("read", errno.ENOMEM, name_suffix=".log")
+    async with running(disk) as world:
+        assert disk.list(DIRECTORY / "journal.held")
+
+        await world.delete_topic("web")
+        await world.maintenance.run_due()
+
+        assert disk.list(DIRECTORY / "journal.held") == []
+
+
 async def until_hosted(world, topic_partition=WEB):
     """Let maintenance find that the disk has space again."""
     for _ in range(2):
