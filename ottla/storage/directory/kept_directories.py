@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from uuid import UUID
 
+from msgspec import Struct
+
 from ottla.model.administration import KeptTruncation
 from ottla.model.deleted_topics import DeletedTopics
+from ottla.model.erasures import Erasure
 from ottla.model.errors import StorageError
 from ottla.model.ids import (
     Offset,
@@ -17,12 +20,15 @@ from ottla.model.ids import (
     TopicPartition,
 )
 from ottla.runtime.files import FileSystem
+from ottla.storage.directory.kept_erasing import erase_kept, kept_eraser
 from ottla.storage.directory.kept_records import KeptRecords, keep_records, list_kept
 from ottla.storage.directory.log_removals import Removal
 from ottla.storage.directory.partition_directories import (
     DirectoryListing,
     damaged_directories,
+    is_kept_for,
     is_stray_directory,
+    kept_partition_number,
     truncated_directory,
     unique_part,
 )
@@ -30,6 +36,24 @@ from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.directory.partition_metadata import read_topic_id
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.log import PartitionLog
+
+
+class _Kept(Struct):
+    topic_id: TopicId | None
+    """By its files, or else by its name; ``None`` if its files are damaged."""
+    is_identified: bool
+    """Whether its files state the id."""
+    applied: set[str] = set()
+    """The ids of the erasures that it is known not to have any records of."""
+
+
+class Unerased(Struct, frozen=True):
+    """A kept directory, and the erasures of one topic that are not applied to it yet."""
+
+    path: Path
+    partition: TopicPartition
+    topic_id: TopicId
+    erasures: list[Erasure]
 
 
 class KeptDirectories:
@@ -50,8 +74,8 @@ class KeptDirectories:
         self._kept_ends_when_empty: int | None = None
         self._damaged_at_start: tuple[str, ...] = ()
         """The directories of damaged replicas that existed when the logs were opened."""
-        self._topics_of: dict[str, TopicId | None] = {}
-        """The topic of each kept directory; ``None`` if its files do not tell."""
+        self._kept: dict[str, _Kept] = {}
+        """By name. The log thread replaces it, because the event loop iterates over it."""
 
     def found(self, listing: DirectoryListing) -> None:
         """Note the directories that exist when the logs are opened. Waits for the disk."""
@@ -61,21 +85,55 @@ class KeptDirectories:
 
     def add(self, path: Path) -> None:
         """Note a kept directory. Waits for the disk."""
-        topic_id = None
+        topic_id = stated = None
         with suppress(StorageError):  # an interrupted removal leaves only the id in the name
-            topic_id = read_topic_id(path, self._file_system) or TopicId(unique_part(path.name))
-        self._topics_of = {**self._topics_of, path.name: topic_id}
+            stated = read_topic_id(path, self._file_system)
+            topic_id = stated or TopicId(unique_part(path.name))
+        self._kept = {**self._kept, path.name: _Kept(topic_id, is_identified=stated is not None)}
+
+    def unerased(self, erasures: Sequence[Erasure]) -> list[Unerased]:
+        """Return the directories that may have records of ``erasures``.
+
+        One that does not state its topic's id is taken for that of the topic with its name.
+        """
+        found: dict[tuple[str, TopicId], Unerased] = {}
+        for name, kept in self._kept.items():
+            number = kept_partition_number(name)
+            for erasure in (each for each in erasures if each.erasure_id not in kept.applied):
+                for topic in erasure.topics:
+                    partition = TopicPartition(topic.name, number)
+                    if topic.of(number) is not None and (
+                        topic.topic_id == kept.topic_id
+                        or (not kept.is_identified and is_kept_for(name, partition))
+                    ):
+                        new = Unerased(self._directory / name, partition, topic.topic_id, [])
+                        found.setdefault((name, topic.topic_id), new).erasures.append(erasure)
+                        break
+        return list(found.values())
+
+    def erase(self, unerased: Unerased) -> Iterator[None]:
+        """Apply erasures, in steps that wait for the disk; raises :exc:`OSError`."""
+        path, kept = unerased.path, self._kept.get(unerased.path.name)
+        if self._file_system.exists(path):
+            eraser = kept_eraser(unerased.erasures, unerased.topic_id, unerased.partition.partition)
+            for _ in erase_kept(path, eraser, file_system=self._file_system):
+                yield
+                if self._kept.get(path.name) is not kept:
+                    return  # It was removed, and another directory has its name.
+        self._file_system.sync_directory(self._directory)  # or a crash could undo its removal
+        if kept is not None:
+            kept.applied.update(each.erasure_id for each in unerased.erasures)
 
     def strays(self) -> tuple[Path, ...]:
         """List the stray directories that are left for the operator; raises :exc:`OSError`."""
-        paths = (self._directory / name for name in filter(is_stray_directory, self._topics_of))
+        paths = (self._directory / name for name in filter(is_stray_directory, self._kept))
         return tuple(sorted(filter(self._file_system.exists, paths)))
 
     def take_deleted(self, deleted: DeletedTopics, *, now_ms: int) -> Iterator[Removal]:
         """Yield the removals of the kept directories of deleted topics."""
-        for name, topic_id in list(self._topics_of.items()):
-            if topic_id is not None and topic_id in deleted:
-                del self._topics_of[name]
+        for name, kept in list(self._kept.items()):
+            if kept.topic_id is not None and kept.topic_id in deleted:
+                del self._kept[name]
                 yield Removal(name, now_ms, partial(self._remove, name), lambda: None)
 
     def _remove(self, name: str) -> None:

@@ -7,9 +7,9 @@
 
 A follower truncates what its leader lacks. If the leader was elected while this replica was
 unavailable, those records may have been acknowledged, and no other replica has them. So an operator
-decides what to do with them; ``ottla log dump --records`` shows them. A broker removes these
-files when their topic is deleted. The name ends in ``-uncommitted`` instead if the copy is only a
-precaution, and :func:`list_kept` omits those.
+decides what to do with them; ``ottla log dump --records`` shows them. A broker applies erasures
+to these files, and removes them with their topic. The name ends in ``-uncommitted`` instead if the
+copy is only a precaution, and :func:`list_kept` omits those.
 """
 
 from __future__ import annotations

@@ -77,6 +77,16 @@ def unique_part(name: str) -> UUID:
     return UUID(name.rpartition("-")[0][-32:])
 
 
+def kept_partition_number(name: str) -> int:
+    """Return the number of the partition whose records a kept directory has."""
+    return int(name.rpartition(".")[0].rpartition("-")[2])
+
+
+def is_kept_for(name: str, topic_partition: TopicPartition) -> bool:
+    """Whether a kept directory is named after this partition."""
+    return name == _set_aside(topic_partition, name.rpartition(".")[2])
+
+
 def was_deleted(topic_partition: TopicPartition, names: Iterable[str]) -> bool:
     """Whether one of these directories was this partition's until it was deleted."""
     deleted = [name for name in names if is_deleted_directory(name)]

@@ -1,0 +1,66 @@
+"""Applies erasures to the directories that are kept for the operator, on the log thread.
+
+Progress is not stored: such directories are rare, and after a restart they are searched again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from concurrent.futures import Executor
+from functools import partial
+from typing import Final
+
+from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.model.erasures import Erasure, Holding, Place
+from ottla.storage.directory.kept_directories import KeptDirectories
+
+LOOK_INTERVAL_MS: Final = 1_000
+
+RETRY_MS: Final = 5_000
+"""After a failure, such as a full disk."""
+
+
+class KeptEraser:
+    """See the module."""
+
+    def __init__(
+        self, kept: KeptDirectories, metadata: MetadataCache, log_thread: Executor
+    ) -> None:
+        self._kept = kept
+        self._metadata = metadata
+        self._log_thread = log_thread
+        self._failures: dict[str, OSError] = {}
+
+    async def run(self) -> None:
+        """Erase until cancelled."""
+        while True:
+            await self.run_due()
+            await asyncio.sleep((RETRY_MS if self._failures else LOOK_INTERVAL_MS) / 1000)
+
+    async def run_due(self) -> None:
+        """Apply the erasures that each directory lacks."""
+        loop, failures = asyncio.get_running_loop(), {}
+        for unerased in self._kept.unerased(self._metadata.image.erasures):
+            step = partial(next, self._kept.erase(unerased), "done")
+            try:
+                while await loop.run_in_executor(self._log_thread, step) is None:
+                    pass
+            except OSError as error:
+                failures[unerased.path.name] = error
+        self._failures = failures
+
+    async def holdings(self, erasures: Sequence[Erasure]) -> list[Holding]:
+        """Return the directories to which one of ``erasures`` is not applied yet."""
+        return [
+            Holding(
+                erasure_id=erasure.erasure_id,
+                place=Place.KEPT_DIRECTORY,
+                topic=unerased.partition.topic,
+                partition=unerased.partition.partition,
+                reason=f"{unerased.path} cannot be rewritten: {failure}" if failure else "",
+            )
+            for unerased in self._kept.unerased(erasures)
+            for failure in [self._failures.get(unerased.path.name)]
+            for erasure in unerased.erasures
+        ]

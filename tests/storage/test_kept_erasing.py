@@ -1,0 +1,152 @@
+"""An erasure reaches the directories that are kept for the operator; their other records stay."""
+
+from itertools import count
+
+import pytest
+
+from ottla.model.erasures import Erasure, PartitionReach, TopicReach
+from ottla.model.ids import LeaderEpoch, Offset
+from ottla.record.batch import RecordBatch
+from ottla.record.erasing import key_digests
+from ottla.simulation.machines.disk import SimulatedCrash
+from tests.batches import batch
+from tests.storage.data_directories import (
+    CONFIG,
+    DATA,
+    OTHER_TOPIC,
+    TOPIC,
+    WALL_MS,
+    WEB,
+    new_disk,
+    started,
+    stop,
+)
+
+SALT = bytes(16)
+FIRST = "00000000000000000000.log"
+SECRETS = {b"secret-%02d" % each for each in range(0, 20, 2)}
+OTHERS = {b"other-%02d" % each for each in range(1, 20, 2)}
+
+
+def erasure(*, end=20, epoch=0, topic_id=TOPIC, keys=(b"ann",), name="e"):
+    reach = PartitionReach(partition=0, leader_epoch=epoch, end_offset=end)
+    topics = (TopicReach(topic_id=topic_id, name="web", partitions=(reach,)),)
+    return Erasure(erasure_id=name, topics=topics, salt=SALT, key_digests=key_digests(keys, SALT))
+
+
+def with_kept(keep=lambda manager: manager.replace_damaged(WEB)):
+    """Return a disk with a kept directory, in which every other record is Ann's."""
+    disk = new_disk()
+    manager = started(disk)
+    log = manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
+    for number in range(20):
+        key, value = (b"bob", b"other-%02d") if number % 2 else (b"ann", b"secret-%02d")
+        content = RecordBatch.at(batch(value % number, key=key, timestamp_ms=WALL_MS))
+        log.append([content], leader_epoch=LeaderEpoch(0), now_ms=WALL_MS)
+    stop(manager, web=20)
+    manager = started(disk)
+    path = keep(manager)
+    disk.settle()
+    return disk, manager, path
+
+
+def erase(manager, *erasures):
+    for unerased in manager.kept.unerased(erasures):
+        list(manager.kept.erase(unerased))
+    assert manager.kept.unerased(erasures) == []
+
+
+def values_in(disk, path):
+    content = b"".join(disk.stored(path / name) for name in disk.list(path))
+    return {each for each in SECRETS | OTHERS if each in content}
+
+
+@pytest.mark.parametrize(
+    "keep",
+    [
+        lambda manager: manager.replace_damaged(WEB),
+        lambda manager: manager.set_aside(WEB),
+        lambda manager: manager.kept.keep_end(manager.logs[WEB], Offset(0)).directory,
+    ],
+)
+def test_erased_records_are_gone_after_a_crash_and_the_others_stay(keep):
+    disk, manager, path = with_kept(keep)
+
+    erase(manager, erasure())
+    disk.crash()
+
+    assert values_in(disk, path) == OTHERS
+
+
+def test_crash_at_any_point_loses_no_other_record_and_the_erasure_continues():
+    for operation in count(1):
+        disk, manager, path = with_kept()
+        disk.crash_at_operation = disk.operations + operation
+        try:
+            erase(manager, erasure())
+            break
+        except SimulatedCrash:
+            disk.crash()
+        erase(started(disk), erasure())
+        assert values_in(disk, path) == OTHERS
+    assert operation > 5
+
+
+@pytest.mark.parametrize("position", [7, 9, 16, 68, 75])
+def test_damaged_batch_becomes_zeros_and_later_erasures_keep_the_batches_after_it(position):
+    disk, manager, path = with_kept()
+    disk.flip_bit(path / FIRST, position)
+
+    erase(manager, erasure())
+    erase(manager, erasure(keys=[b"nobody"], name="later"))
+
+    assert values_in(disk, path) == OTHERS
+    assert disk.stored(path / FIRST).startswith(bytes(80))
+
+
+def test_bad_sector_does_not_stop_an_erasure():
+    disk, manager, path = with_kept()
+    readable = {each for each in OTHERS if each not in disk.stored(path / FIRST)}
+    disk.make_unreadable(path / FIRST, range(1))
+
+    erase(manager, erasure())
+
+    assert readable
+    assert values_in(disk, path) == readable
+
+
+def test_records_after_the_request_stay_but_not_those_of_a_deposed_leader():
+    disk, manager, path = with_kept()
+
+    erase(manager, erasure(end=18))
+    assert values_in(disk, path) == OTHERS | {b"secret-18"}
+
+    erase(manager, erasure(end=18, epoch=1, name="under the next leader"))
+    assert values_in(disk, path) == OTHERS
+
+
+def test_directory_of_another_topic_with_the_same_name_is_not_reached():
+    _, manager, _ = with_kept()
+
+    assert manager.kept.unerased([erasure(topic_id=OTHER_TOPIC)]) == []
+
+
+def test_directory_with_a_damaged_topic_id_is_found_by_its_name():
+    disk, _, path = with_kept()
+    disk.replace(path / "partition.metadata", b"?")
+    disk.crash()
+
+    erase(started(disk), erasure())
+
+    assert values_in(disk, path) == OTHERS
+
+
+def test_full_disk_leaves_the_directory_as_it_was_and_unerased():
+    disk, manager, path = with_kept()
+    disk.capacity_bytes -= disk.free_bytes
+
+    with pytest.raises(OSError, match="No space"):
+        erase(manager, erasure())
+
+    assert values_in(disk, path) == SECRETS | OTHERS
+    assert [each.path for each in manager.kept.unerased([erasure()])] == [DATA / path.name]
