@@ -34,8 +34,12 @@ def test_deleted_value_leaves_the_segments_and_the_journal_of_a_quiet_broker(tmp
         with Admin(broker.grpc_address) as admin:
             admin.create_topics([NewTopic("people", partitions=1, configs=configs)])
         with Producer(broker.grpc_address) as producer:
-            producer.send_and_wait("people", SECRET, key=b"42")
-            assert "journal" in directories_with_secret(tmp_path)
+
+            def is_journaled():  # The first records are written before the journal is ready.
+                producer.send_and_wait("people", SECRET, key=b"42")
+                return "journal" in directories_with_secret(tmp_path)
+
+            wait_until(is_journaled)
 
             producer.send_and_wait("people", None, key=b"42")
 
