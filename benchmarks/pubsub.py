@@ -1,7 +1,6 @@
-"""What ``Publish`` and ``Subscribe`` reach with three replicas, and what idle subscriptions cost.
+"""What a pipelined ``PublishStream`` and a group reach, and what idle subscriptions cost.
 
-Single records come from the Go load, by franz-go and by grpc-go. Streams and subscriptions run in
-this process. All clients share the cores with the brokers.
+The clients run in this process. :mod:`benchmarks.interfaces` has the other uses of these calls.
 """
 
 from __future__ import annotations
@@ -9,26 +8,22 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import AsyncExitStack
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import grpc
 import uvloop
 
-from benchmarks.load import programs
 from benchmarks.processes import cpu_s, resident_mb
 from benchmarks.report import Figure
 from benchmarks.sizes import Sizes
-from ottla.client import Admin, NewTopic, blocking
+from ottla.client import Admin, NewTopic
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import pubsub_pb2 as pb
 from ottla.v1 import pubsub_pb2_grpc
 
 # ruff: noqa: ANN401 -- gRPC's stubs and streams
 
-CLIENTS: Final = 64
-SINGLE_PARTITIONS: Final = 12
 PARTITIONS: Final = 3
 ROUNDS: Final = 3
 IDLE_SUBSCRIPTIONS: Final = 1_000
@@ -37,37 +32,8 @@ VALUE: Final = bytes(100)
 
 def measure(directory: Path, sizes: Sizes) -> list[Figure]:
     """Measure each figure for ``sizes.seconds`` per round."""
-    program = programs.build_applications(directory)
     with ClusterProcesses(data_directory=directory / "pubsub") as cluster:
-        streams = uvloop.run(_streams(cluster, sizes.seconds))
-        return [*_single_records(cluster, program, sizes.seconds), *streams]
-
-
-def _single_records(cluster: ClusterProcesses, program: Path, seconds: float) -> list[Figure]:
-    with blocking.Admin(cluster.bootstrap) as admin:
-        admin.create_topics([NewTopic("single", partitions=SINGLE_PARTITIONS)])
-    flags = {
-        "brokers": ",".join(broker.kafka_address for broker in cluster.running),
-        "grpc": ",".join(broker.grpc_address for broker in cluster.running),
-        "topic": "single",
-        "partitions": SINGLE_PARTITIONS,
-        "clients": CLIENTS,
-        "seconds": seconds,
-    }
-    brokers_s = partial(cpu_s, [broker.pid for broker in cluster.running])
-
-    def rate(action: str) -> float:
-        command = [str(program), *programs.flags(flags | {"action": action})]
-        return programs.run_windowed(command, brokers_s)["records/s"]
-
-    pairs = [(rate("publish"), rate("produce")) for _ in range(ROUNDS)]
-    single = f"{CLIENTS} clients, one record at a time"
-    shares = [100 * ours / kafka for ours, kafka in pairs]
-    return [
-        Figure(name=f"{single}, Publish", unit="records/s", rounds=[one for one, _ in pairs]),
-        Figure(name="... Kafka's protocol", unit="records/s", rounds=[one for _, one in pairs]),
-        Figure(name="... Publish", unit="% of Kafka's protocol", rounds=shares, goal=40),
-    ]
+        return uvloop.run(_streams(cluster, sizes.seconds))
 
 
 async def _streams(cluster: ClusterProcesses, seconds: float) -> list[Figure]:

@@ -17,7 +17,6 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks import (
-    client_library,
     compaction,
     console,
     coordinators,
@@ -53,7 +52,6 @@ QUESTIONS: dict[str, tuple[str, Callable[[Path], list[Figure]]]] = {
     "storage": ("The log alone", storage.measure),
     "grpc": ("The streaming gRPC API", grpc_streams.measure),
     "kafka": ("Kafka's protocol", kafka_server.measure),
-    "client": ("The client library", client_library.measure),
     "typed": ("Typed values, beside confluent-kafka's serializers", typed_values.measure),
     "idle": ("Three brokers that have nothing to do", idle.measure),
     "compaction": ("Compaction", compaction.measure),

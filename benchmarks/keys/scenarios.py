@@ -24,7 +24,7 @@ _MANY_CLIENTS: Final = {"seconds": 1.5, "processes": 2, "tasks": 32}
 
 
 @dataclass(frozen=True, slots=True)
-class _Topic:
+class KeyTopic:
     """A topic, and the number of keys that can be read from it."""
 
     system: System
@@ -45,12 +45,13 @@ class _Topic:
 
 
 @contextmanager
-def _topic(
+def key_topic(
     system: System, key_count: int = 0, unread: int = 0, *, has_index: bool = True
-) -> Iterator[_Topic]:
+) -> Iterator[KeyTopic]:
+    """Provide a new topic with so many keys."""
     configs = {"key.index": "true"} if has_index and isinstance(system, Ottla) else {}
     with system.topic(configs=configs) as load:
-        topic, began_s = _Topic(system, load.topic, key_count), time.monotonic()
+        topic, began_s = KeyTopic(system, load.topic, key_count), time.monotonic()
         if key_count:
             programs.run_rounds(topic.command("fill", unread=unread), _FILL_TIMEOUT_S)
             took_s = time.monotonic() - began_s
@@ -79,15 +80,15 @@ def _take_turns(
     with ExitStack() as stack:
         entrants = []
         for system in systems:
-            plain = stack.enter_context(_topic(system, has_index=False))
-            indexed = stack.enter_context(_topic(system, _FEW_KEYS if "read" in works else 0))
+            plain = stack.enter_context(key_topic(system, has_index=False))
+            indexed = stack.enter_context(key_topic(system, _FEW_KEYS if "read" in works else 0))
             entrants += [(plain if work == "write" else indexed, work) for work in works]
         for topic, work in bench.turns(entrants):
             _measure(bench, works[work], topic, work, **flags)
 
 
 def _measure(
-    bench: Bench, name: str, topic: _Topic, work: str, *, seconds: float, **flags: float
+    bench: Bench, name: str, topic: KeyTopic, work: str, *, seconds: float, **flags: float
 ) -> None:
     system = topic.system
     with bench.attempt(system.name):
@@ -110,7 +111,7 @@ class LargeStores:
         self._stack = stack
         self._tenfold = tenfold
         self._key_count = max(1, int(_MILLION * scale))
-        self._topics: list[_Topic] = []
+        self._topics: list[KeyTopic] = []
 
     def size(self, bench: Bench) -> None:
         """Reads and memory with one million keys, and with ten million in another cluster.
@@ -143,7 +144,7 @@ class LargeStores:
                     system.kill(leader)
                 bench.record(rows.FAILOVER, system, figures, meter.doubts())
 
-    def _millions(self, bench: Bench) -> list[_Topic]:
+    def _millions(self, bench: Bench) -> list[KeyTopic]:
         bench.stop()
         self._topics = self._topics or _filled(bench, self._stack, bench.kinds, self._key_count)
         return self._topics
@@ -151,14 +152,14 @@ class LargeStores:
 
 def _filled(
     bench: Bench, stack: ExitStack, kinds: Sequence[type[System]], key_count: int, unread: int = 0
-) -> list[_Topic]:
+) -> list[KeyTopic]:
     topics = []
     for kind in kinds:
         with bench.attempt(kind.name):
             system = stack.enter_context(kind(bench.directory, 3))
             if isinstance(system, JetStreamBuckets):  # a sync for each key would take too long
                 system.restart(syncs=False)
-            topic = stack.enter_context(_topic(system, key_count, unread))
+            topic = stack.enter_context(key_topic(system, key_count, unread))
             if isinstance(system, JetStreamBuckets):
                 system.restart(syncs=True)
             system.wait_in_sync(topic.name)

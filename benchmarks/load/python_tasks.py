@@ -107,12 +107,13 @@ async def _senders(options: argparse.Namespace) -> AsyncIterator[list[Operation]
     def send() -> Awaitable[object]:
         return producer.send_and_wait(options.topic, value, key=random.randbytes(8))
 
-    async with _producer(options) as producer:
+    async with producer_for(options) as producer:
         await producer.send_and_wait(options.topic, value)
         yield [send] * options.tasks
 
 
-def _producer(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
+def producer_for(options: argparse.Namespace) -> Producer | AIOKafkaProducer:
+    """Return the asyncio producer that the flag ``--client`` names."""
     if options.client == "ottla":
         return Producer(options.brokers, **logins.for_ottla(options.login))
     # Idempotence implies acks=all; both are defaults of ottla.client, but not of aiokafka.

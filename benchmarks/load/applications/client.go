@@ -21,8 +21,7 @@ type client struct {
 	samples samples
 }
 
-// connect returns a client that has performed its action once.
-func connect(ctx context.Context, number int) *client {
+func producerOptions() []kgo.Opt {
 	options := []kgo.Opt{
 		kgo.DefaultProduceTopic(*topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
 	}
@@ -32,13 +31,18 @@ func connect(ctx context.Context, number int) *client {
 	if *buffered > 0 {
 		options = append(options, kgo.MaxBufferedRecords(*buffered))
 	}
-	c := &client{number: number}
+	return options
+}
+
+// connect returns a client that has performed its action once.
+func connect(ctx context.Context, number int) *client {
+	c, options := &client{number: number}, producerOptions()
 	name := fmt.Sprintf("%s-%d", *topic, number)
 	switch *action {
 	case "produce":
 		c.kafka, c.perform = newKafkaClient(options...), c.produce
-	case "publish":
-		c.kafka, c.perform = newKafkaClient(), newPublisher(number) // the Kafka client never connects
+	case "write":
+		c.kafka, c.perform = newKafkaClient(), newWriting(ctx, number) // this Kafka client never connects
 	case "transaction":
 		// Apache Kafka may reject a write while it completes the previous transaction. franz-go
 		// retries after a metadata refresh, which by default it delays for up to five seconds.
@@ -51,7 +55,7 @@ func connect(ctx context.Context, number int) *client {
 		c.kafka = newKafkaClient(options...)
 		c.perform = c.joinGroup(ctx)
 	default:
-		log.Fatalf("unknown -action %q; use produce, publish, transaction or commit", *action)
+		log.Fatalf("unknown -action %q; use produce, transaction, commit, write or read", *action)
 	}
 	c.perform(ctx)
 	return c

@@ -1,0 +1,54 @@
+"""The manual's table for choosing an interface."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from benchmarks.interfaces.catalogue import AIOKAFKA, FRANZ, OTTLA, Entrant
+from benchmarks.interfaces.report import Report
+from benchmarks.load.tool import BenchmarkError
+from benchmarks.peers.table import markdown
+
+MARKER: Final = "make bench-interfaces DOCS=1"
+
+_COLUMNS: Final = (
+    "one record, ms",
+    "64 waiting writers, records/s",
+    "bulk writing, records/s",
+    "reading, records/s",
+)
+_LINES: Final = {
+    "Kafka's protocol": ("kafka", "lone waiting bulk backlog"),
+    "`ottla.client`": ("client", "lone tasks bulk backlog"),
+    "`ottla.client.blocking`": ("blocking", "lone - bulk backlog"),
+    "gRPC: `Publish`": ("publish", "lone waiting bulk -"),
+    "... `PublishStream`": ("stream", "lone waiting bulk -"),
+    "... `Subscribe`": ("subscribe", "- - - backlog"),
+    "HTTP": ("http", "lone waiting bulk backlog"),
+    "`ottla produce` and `consume`": ("command", "produce-one - produce consume"),
+    "default Kafka, with franz-go": (FRANZ, "lone waiting bulk backlog"),
+    "... with aiokafka": (AIOKAFKA, "lone tasks bulk backlog"),
+}
+"""An interface of Ottla or a peer, and the workload of each column."""
+
+
+def table(plain: Report, secured: Report) -> str:
+    """Return Markdown. Raises :exc:`BenchmarkError` if a figure is missing."""
+    lines = [["plain / secured", *_COLUMNS]]
+    for title, (who, workloads) in _LINES.items():
+        entrant = who if isinstance(who, Entrant) else Entrant(OTTLA, who)
+        cells = [_cell([plain, secured], each, entrant) for each in workloads.split()]
+        lines.append([title, *cells])
+    return markdown(lines)
+
+
+def _cell(reports: Sequence[Report], workload: str, entrant: Entrant) -> str:
+    if workload == "-":
+        return ""
+    figures = [report.figure(workload, entrant) for report in reports]
+    if not all(figures):
+        raise BenchmarkError(
+            f"the manual is unchanged: it needs {workload}.{entrant.via} on {entrant.system}"
+        )
+    return " / ".join(figures)
