@@ -13,6 +13,8 @@ from ottla.cluster.replicas.archive.cache import CACHE_THREADS, ChunkCache
 from ottla.cluster.replicas.archive.claims import Claims
 from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY, Collector
 from ottla.cluster.replicas.archive.describer import Describer
+from ottla.cluster.replicas.archive.erasing import ArchiveErasing
+from ottla.cluster.replicas.archive.holdings import ArchiveHoldings
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.reader import ArchiveReader
 from ottla.cluster.replicas.archive.repairer import Repairer
@@ -46,6 +48,8 @@ class ArchiveParts(NamedTuple):
     collector: Collector
     describer: Describer
     repairer: Repairer
+    erasing: ArchiveErasing
+    holdings: ArchiveHoldings
     reader: ArchiveReader
     clock: Clock
 
@@ -54,7 +58,8 @@ class ArchiveParts(NamedTuple):
         await self.objects.wait_until_used()
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._check_store())
-            tasks.create_task(self.archiver.run())
+            tasks.create_task(self.archiver.run(self.erasing.run_due))
+            tasks.create_task(self.erasing.run_sweeps())
             tasks.create_task(self.collector.run())
             tasks.create_task(self.repairer.run())
             tasks.create_task(self.describer.run())
@@ -198,4 +203,10 @@ def wire_archive(
         clock=clock,
         delay_ms=delay_ms,
     )
-    return ArchiveParts(objects, archiver, collector, describer, repairer, reader, clock)
+    erasing = ArchiveErasing(
+        replicas, objects, archiver, collector, metadata=control.metadata, clock=clock
+    )
+    holdings = ArchiveHoldings(replicas, reader.cache, erasing, control.metadata)
+    return ArchiveParts(
+        objects, archiver, collector, describer, repairer, erasing, holdings, reader, clock
+    )

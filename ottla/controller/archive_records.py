@@ -18,6 +18,8 @@ def archive_changed(topic_id: TopicId, number: int, archive: Archive) -> pb.Meta
         end_offset=archive.end_offset,
         manifest=None if manifest is None else pb.Archive.Entry(**asdict(manifest)),
         epochs=(pb.Archive.Epoch(**each._asdict()) for each in archive.epochs),
+        erasures_applied=archive.erasures_applied,
+        erasures_collected=archive.erasures_collected,
     )
     return pb.MetadataRecord(
         archive_changed=pb.ArchiveChanged(
@@ -47,6 +49,8 @@ def archive_in(record: pb.Archive) -> Archive:
             ArchivedEpoch(LeaderEpoch(each.epoch), Offset(each.start_offset))
             for each in record.epochs
         ),
+        erasures_applied=record.erasures_applied,
+        erasures_collected=record.erasures_collected,
     )
 
 

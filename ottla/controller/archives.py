@@ -53,12 +53,19 @@ def decide_on_archive(
     if isinstance(request, ChangeArchive):
         after = _changed(topic, before, request.archive)
     else:
-        start = request.start_offset
-        after = _from(before or Archive(start_offset=start, end_offset=start), start)
+        after = _from(before or _empty(image, request.start_offset), request.start_offset)
     if after == before:
         return decided(state, None)
     record = archive_records.archive_changed(topic.topic_id, request.partition, after)
     return decided(state, None, (record,))
+
+
+def _empty(image: ClusterImage, offset: Offset) -> Archive:
+    """Return a new archive. Its uploads will apply the erasures that exist by now."""
+    count = len(image.erasures)
+    return Archive(
+        start_offset=offset, end_offset=offset, erasures_applied=count, erasures_collected=count
+    )
 
 
 def _led(

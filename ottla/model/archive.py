@@ -77,6 +77,10 @@ class Archive(Struct, frozen=True, kw_only=True):
     """May still have chunks below the start."""
     epochs: tuple[ArchivedEpoch, ...] = ()
     """The latest ones, oldest first."""
+    erasures_applied: int = 0
+    """The manifest's chunks have no record of the first so many of the cluster's erasures."""
+    erasures_collected: int = 0
+    """The same for all objects of the partition, including garbage."""
 
     @property
     def is_empty(self) -> bool:

@@ -519,7 +519,7 @@ class MetadataSnapshot(_message.Message):
     def __init__(self, metadata_offset: _Optional[int] = ..., records: _Optional[_Iterable[_Union[MetadataRecord, _Mapping]]] = ..., version: _Optional[int] = ..., applied: _Optional[_Iterable[_Union[MetadataSnapshot.AppliedBatch, _Mapping]]] = ..., deleted_topic_ids: _Optional[bytes] = ...) -> None: ...
 
 class Archive(_message.Message):
-    __slots__ = ("version", "start_offset", "end_offset", "manifest", "epochs")
+    __slots__ = ("version", "start_offset", "end_offset", "manifest", "epochs", "erasures_applied", "erasures_collected")
     class Entry(_message.Message):
         __slots__ = ("name", "size_bytes", "crc32c", "height", "start_offset", "end_offset", "records", "chunk_bytes", "max_timestamp_ms", "newest_ms", "first_record_ms")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -557,12 +557,16 @@ class Archive(_message.Message):
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     MANIFEST_FIELD_NUMBER: _ClassVar[int]
     EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    ERASURES_APPLIED_FIELD_NUMBER: _ClassVar[int]
+    ERASURES_COLLECTED_FIELD_NUMBER: _ClassVar[int]
     version: int
     start_offset: int
     end_offset: int
     manifest: Archive.Entry
     epochs: _containers.RepeatedCompositeFieldContainer[Archive.Epoch]
-    def __init__(self, version: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., manifest: _Optional[_Union[Archive.Entry, _Mapping]] = ..., epochs: _Optional[_Iterable[_Union[Archive.Epoch, _Mapping]]] = ...) -> None: ...
+    erasures_applied: int
+    erasures_collected: int
+    def __init__(self, version: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., manifest: _Optional[_Union[Archive.Entry, _Mapping]] = ..., epochs: _Optional[_Iterable[_Union[Archive.Epoch, _Mapping]]] = ..., erasures_applied: _Optional[int] = ..., erasures_collected: _Optional[int] = ...) -> None: ...
 
 class ArchiveChanged(_message.Message):
     __slots__ = ("topic_id", "partition", "archive")

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import aclosing
 from typing import Final, TypeVar
 
-from ottla.cluster.replicas.archive.cutting import UploadJob, upload
+from ottla.cluster.replicas.archive.cutting import Job, upload
 from ottla.cluster.replicas.archive.process import Uploaded
 from ottla.cluster.replicas.archive.worker import JobEnded, ended_by
 from ottla.model.errors import OttlaError
@@ -34,7 +34,7 @@ class SimulatedUploads:
         self._disk = disk
         self._store = store
 
-    async def run(self, job: UploadJob, uploaded: Uploaded) -> JobEnded:
+    async def run(self, job: Job, uploaded: Uploaded) -> JobEnded:
         try:
             async with aclosing(upload(job, file_system=self._disk, store=self._store)) as chunks:
                 async for chunk in chunks:

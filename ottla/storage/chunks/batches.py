@@ -38,6 +38,8 @@ def first_record_ms(first: BatchHeader | None, offset: int) -> int:
     """Return the time of the record at ``offset``, if a chunk's first batch begins with it."""
     if first is None or first.base_offset != offset or first.is_control:
         return NO_TIMESTAMP_MS
+    if first.record_count <= first.last_offset_delta:  # Its first record may have been removed.
+        return NO_TIMESTAMP_MS
     is_replaced = first.timestamp_type is TimestampType.LOG_APPEND_TIME or first.has_delete_horizon
     return first.max_timestamp if is_replaced else first.base_timestamp
 

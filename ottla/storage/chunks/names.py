@@ -62,11 +62,14 @@ def directory_of(prefix: str, topic_id: TopicId, partition: int) -> str:
 class ObjectNames:
     """Names the objects of one attempt to change an archive."""
 
-    def __init__(self, version: int, leader_epoch: int, unique: str) -> None:
-        """``version`` is the one that the change creates; ``unique`` has letters and digits."""
+    def __init__(self, version: int, leader_epoch: int, unique: str, *, first: int = 0) -> None:
+        """``version`` is the one that the change creates; ``unique`` has letters and digits.
+
+        The serial numbers below ``first`` are left to the upload process.
+        """
         self._folder = f"{version // VERSIONS_PER_FOLDER:06}"
         self._attempt = f"{version}-{leader_epoch}-{unique}"
-        self._serials = count()
+        self._serials = count(first)
 
     def next(self, start_offset: int, suffix: str) -> str:
         """Return a new name, within the partition's directory."""

@@ -9,6 +9,7 @@ from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
 from ottla.record.checksum import crc32c
+from ottla.record.erasing import Eraser
 from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
 from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile
@@ -57,8 +58,9 @@ class ChunkWriter:
         *,
         new_from: int = 0,
         leaves_out: Callable[[BatchHeader], bool] = lambda _header: False,
+        eraser: Eraser | None = None,
     ) -> None:
-        """Records at and after offset ``new_from`` are counted separately."""
+        """Records at and after offset ``new_from`` are counted separately, erased or not."""
         self.chunks: list[Chunk] = []
         self.last_batch: LastBatch | None = None
         self.old_records = 0
@@ -69,6 +71,7 @@ class ChunkWriter:
         self._offsets = offsets
         self._new_from = new_from
         self._leaves_out = leaves_out
+        self._eraser = eraser or None
         self._begin_chunk(offsets.start)
 
     def _begin_chunk(self, start_offset: int) -> None:
@@ -112,32 +115,41 @@ class ChunkWriter:
                     f"the batch at offset {header.base_offset} does not match its checksum"
                 )
             end = position + batch.view.nbytes
-            is_wanted = header.record_count and not self._leaves_out(header)
-            if is_wanted and header.base_offset >= self._offsets.start:
-                self._count(batch)
-            else:
-                kept.append(view[start:position])
+            if (stored := self._stored(batch)) is not batch:
+                kept += (view[start:position], b"" if stored is None else stored.view)
                 start = end
-                # Records before the log start offset were deleted.
-                if is_wanted and (rest := only_offsets(batch, self._offsets)):
-                    self._count(rest)
-                    kept.append(rest.view)
             position, last = end, header if header.record_count else last
         if last is not None:
             self.last_batch = identity_of(last)
         return [buffer for buffer in (*kept, view[start:position]) if buffer]
 
+    def _stored(self, batch: RecordBatch) -> RecordBatch | None:
+        """Count and return what is stored of a batch."""
+        header = batch.header
+        if not header.record_count or self._leaves_out(header):
+            return None
+        if header.base_offset < self._offsets.start:  # Records before the log start were deleted.
+            if (rest := only_offsets(batch, self._offsets)) is None:
+                return None
+            batch, header = rest, rest.header
+        if header.base_offset >= self._new_from:
+            self.new_records += header.record_count
+        elif not header.is_control:
+            self.old_records += header.record_count
+        if self._eraser is not None:
+            batch = self._eraser.apply(batch)
+            if not batch.header.record_count:
+                return None
+        self._count(batch)
+        return batch
+
     def _count(self, batch: RecordBatch) -> None:
         header = batch.header
-        records = header.record_count
         self._max_timestamp_ms = max(self._max_timestamp_ms, header.max_timestamp)
-        if header.base_offset >= self._new_from:
-            self.new_records += records
         if header.is_transactional:
             self._has_transactions = True
         if not header.is_control:
-            self._records += records
-            self.old_records += records if header.base_offset < self._new_from else 0
+            self._records += header.record_count
         elif (at_ms := commit_time_ms(batch)) is not None:
             self._first_commit_ms = min(at_ms, self._first_commit_ms or at_ms)
 

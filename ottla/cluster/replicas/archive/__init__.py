@@ -9,4 +9,5 @@ Read in this order:
   those of another cluster, or of this one's future.
 * ``describer.py`` and ``describing.py``: what a restore needs besides the chunks.
 * ``inspection.py`` finds lost objects, ``repair.py`` replaces them, and ``repairer.py`` runs both.
+* ``erasing.py`` removes erased records, and ``holdings.py`` reports what may still have them.
 """

@@ -32,9 +32,10 @@ from ottla.cluster.replicas.archive.building import (
 from ottla.cluster.replicas.archive.cache import IN_MEMORY_BYTES_MAX
 from ottla.cluster.replicas.archive.claims import CONTROLLER_TIMEOUT_MS, Claims
 from ottla.cluster.replicas.archive.collector import Collector
-from ottla.cluster.replicas.archive.cutting import CHUNK_BYTES, UploadJob, aborted_in
+from ottla.cluster.replicas.archive.cutting import CHUNK_BYTES, Job, UploadJob, aborted_in
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
-from ottla.cluster.replicas.archive.process import UploadRunner
+from ottla.cluster.replicas.archive.process import Uploaded, UploadRunner
+from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.maintenance import Maintenance
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
@@ -114,7 +115,8 @@ class _Led(Struct, eq=False):
     """Whether a failed change has left objects, which are garbage only after the next one."""
     expiry_at_ms: int = 0
     changing: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Uploads and repairs take turns, because each names its objects after the next version."""
+    """Changes take turns, because each names its objects after the next version."""
+    repairs: int = 0
 
     @property
     def is_current(self) -> bool:
@@ -189,38 +191,69 @@ class Archiver:
         self, partition: Partition, step: Callable[[ObjectNames], Awaitable[Replacements]]
     ) -> None:
         """Commit a step of a repair as the next version; raises :exc:`OttlaError`."""
+
+        async def repair(archive: Archive, unique: str) -> ArchiveChange:
+            names = ObjectNames(archive.version + 1, partition.leader.leader_epoch, unique)
+            self._led[partition].repairs += 1
+            # A repair may adopt garbage, which has the records of unfinished erasures.
+            archive = replace(archive, erasures_applied=archive.erasures_collected)
+            return await amended(
+                archive,
+                await step(names),
+                names=names,
+                load=self._objects.loader(partition),
+                page_entries=self.sizes.page_entries,
+            )
+
+        await self.change(partition, repair)
+
+    def repairs_of(self, partition: Partition) -> int:
+        """Count the steps of repairs that have begun since this broker leads a partition."""
+        return self._state_of(partition).repairs
+
+    async def change(
+        self, partition: Partition, make: Callable[[Archive, str], Awaitable[ArchiveChange | None]]
+    ) -> None:
+        """Commit what ``make`` returns for the archive and a unique text, between other changes."""
         await self._collector.keep_later_uploads(partition)
-        if not partition.is_leader:
-            raise NotLeaderOrFollowerError(f"{partition.topic_partition} has a new leader; retry")
-        led = self._led[partition] = self._state_of(partition)
+        led = self._led[partition] = self._leading(partition)
         async with led.changing:
+            if self._leading(partition) is not led:
+                raise _not_leader(partition)
             if (archive := self._objects.committed(partition)) is None:
                 return
-            epoch, led.is_unsettled = led.leader.leader_epoch, True
-            names = ObjectNames(archive.version + 1, epoch, self._unique())
+            was_unsettled, led.is_unsettled = led.is_unsettled, True
             try:
-                change = await amended(
-                    archive,
-                    await step(names),
-                    names=names,
-                    load=self._objects.loader(partition),
-                    page_entries=self.sizes.page_entries,
-                )
-                await self._submit(partition, epoch, change)
+                if (change := await make(archive, self._unique())) is not None:
+                    await self._submit(partition, led.leader.leader_epoch, change)
+                    was_unsettled, led.retry_at_ms, led.trimmed_to = False, 0, -1
             finally:
                 self._collector.sweep_soon(partition)
-            led.is_unsettled, led.retry_at_ms, led.trimmed_to = False, 0, -1
+            led.is_unsettled = was_unsettled
+
+    async def run_job(self, job: Job, uploaded: Uploaded) -> JobEnded:
+        """Run a job in the upload process, after the earlier ones."""
+        async with self._uploading:
+            end = await self._runner.run(job, uploaded)
+            self._uploaded_at_ms = self._clock.now_ms()
+        return end
+
+    def _leading(self, partition: Partition) -> _Led:
+        if not partition.is_leader:
+            raise _not_leader(partition)
+        return self._state_of(partition)
 
     def _state_of(self, partition: Partition) -> _Led:
         if (led := self._led.get(partition)) is not None and led.is_current:
             return led
         return _Led(partition, partition.leader, self._clock.wall_ms())
 
-    async def run(self) -> None:
-        """Do rounds, until cancelled."""
+    async def run(self, *others: Callable[[], Awaitable[bool]]) -> None:
+        """Do rounds, until cancelled. The rounds of ``others`` take turns with these."""
         try:
             while True:
-                await asyncio.sleep(0 if await self.run_due() else ROUND_INTERVAL_MS / 1000)
+                has_worked = [await run_due() for run_due in (self.run_due, *others)]
+                await asyncio.sleep(0 if any(has_worked) else ROUND_INTERVAL_MS / 1000)
                 if self._clock.now_ms() > self._uploaded_at_ms + IDLE_PROCESS_MS:
                     await self._runner.stop()
         finally:
@@ -487,15 +520,14 @@ class Archiver:
             unique=unique,
             wall_ms=self._clock.wall_ms(),
             chunk_bytes=self.sizes.chunk_bytes,
+            erasures=self._objects.erasures.of(partition, from_offset=archive.end_offset),
         )
 
         def uploaded(chunk: ArchiveEntry) -> bool:
             chunks.append(chunk)
             return led.is_current
 
-        async with self._uploading:
-            end = await self._runner.run(job, uploaded)
-            self._uploaded_at_ms = self._clock.now_ms()
+        end = await self.run_job(job, uploaded)
         if end.is_starved:
             self._collector.sweep_soon(partition)
         if end.is_of_log and led.is_current:
@@ -568,3 +600,7 @@ async def _those(partitions: Sequence[_Led], is_due: Callable[[_Led], bool]) -> 
 
 def _has_hole(partition: Partition, archive: Archive) -> bool:
     return not archive.is_empty and archive.end_offset < partition.log.log_start_offset
+
+
+def _not_leader(partition: Partition) -> NotLeaderOrFollowerError:
+    return NotLeaderOrFollowerError(f"{partition.topic_partition} has a new leader; retry")

@@ -67,9 +67,9 @@ async def next_version(
         replaced.append(manifest)
     root = appended(root, chunks, seal, page_entries=page_entries)
     end_offset = Offset(chunks[-1].end_offset if chunks else archive.end_offset)
-    after = Archive(
+    after = replace(
+        archive,
         version=archive.version + 1,
-        start_offset=archive.start_offset,
         end_offset=end_offset,
         manifest=seal(root) if root else None,
         epochs=_epochs(archive, epochs, end_offset),

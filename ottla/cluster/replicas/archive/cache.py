@@ -118,8 +118,10 @@ def too_many_downloads() -> OffsetNotAvailableError:
 class Cached:
     """A chunk that is wanted, on its way, or here."""
 
-    def __init__(self, chunk: ArchivedChunk) -> None:
+    def __init__(self, chunk: ArchivedChunk, erasures_collected: int) -> None:
         self.chunk: Final = chunk
+        self.erasures_collected: Final = erasures_collected
+        """Of its archive, when it was first wanted. It may have the records of later erasures."""
         self.size_bytes: Final = chunk.entry.size_bytes
         self.copy: ChunkCopy | None = None
         self.is_in_memory = False
@@ -180,7 +182,9 @@ class ChunkCache:
         self._held: OrderedDict[Cached, None] = OrderedDict()
         """The chunks that are here or on their way, least recently used first."""
         self._failed: dict[Cached, None] = {}
-        self._obsolete: list[ChunkCopy] = []
+        self._obsolete: deque[tuple[Cached, ChunkCopy]] = deque()
+        self.has_old_files = True
+        """Whether the files of an earlier process may still exist."""
         self._serials = count()
         self._downloads = 0
         self._changed = asyncio.Event()
@@ -202,7 +206,7 @@ class ChunkCache:
         if cached is None:
             if len(self._wanted) >= WANTED_MAX:
                 raise too_many_downloads()
-            cached = self._known[chunk.key] = Cached(chunk)
+            cached = self._known[chunk.key] = Cached(chunk, self._collected(chunk))
         cached.used_at_ms, cached.is_requested = now_ms, True
         if cached.copy is not None:
             self._held.move_to_end(cached)
@@ -221,7 +225,7 @@ class ChunkCache:
         """Download these when nothing else is wanted, as far as there is space."""
         for chunk in chunks:
             if chunk.key not in self._known and len(self._ahead) < CHUNKS_MAX:
-                cached = self._known[chunk.key] = Cached(chunk)
+                cached = self._known[chunk.key] = Cached(chunk, self._collected(chunk))
                 cached.used_at_ms = self._clock.now_ms()
                 self._ahead[cached] = None
                 self._changed.set()
@@ -262,6 +266,14 @@ class ChunkCache:
 
         return load
 
+    def copies(self) -> list[Cached]:
+        """Return the chunks that are here, on their way, or about to be removed."""
+        return [*self._held, *(cached for cached, _ in self._obsolete)]
+
+    def _collected(self, chunk: ArchivedChunk) -> int:
+        archive = self.objects.committed(chunk.partition)
+        return 0 if archive is None else archive.erasures_collected
+
     # --- Downloading ---
 
     async def run(self) -> None:
@@ -270,6 +282,7 @@ class ChunkCache:
         try:
             with suppress(OSError):  # There is none, or the disk's failure is reported elsewhere.
                 await loop.run_in_executor(self._threads, self._file_system.remove, self._path)
+            self.has_old_files = False
             async with asyncio.TaskGroup() as downloads:
                 while True:
                     self._changed.clear()
@@ -278,7 +291,8 @@ class ChunkCache:
                         downloads.create_task(self._download(cached))
                     while self._obsolete:
                         with suppress(OSError):  # The next start removes it.
-                            await loop.run_in_executor(self._threads, self._obsolete.pop().remove)
+                            await loop.run_in_executor(self._threads, self._obsolete[0][1].remove)
+                        self._obsolete.popleft()
                     is_idle = not (self._known or self._held)
                     await wait_for_event(self._changed, None if is_idle else RETRY_MS)
         finally:
@@ -416,7 +430,8 @@ class ChunkCache:
         now_ms = self._clock.now_ms()
         for cached in [*self._held]:
             is_unused = cached.used_at_ms <= now_ms - UNUSED_MAX_MS
-            if is_unused and cached.copy is not None and not cached.threads:
+            may_be_erased = cached.erasures_collected < self._collected(cached.chunk)
+            if (is_unused or may_be_erased) and cached.copy is not None and not cached.threads:
                 self._forget(cached)
         for cached in [*self._failed, *self._ahead]:
             if cached.used_at_ms <= now_ms - GRACE_MS and cached not in self._held:
@@ -431,7 +446,7 @@ class ChunkCache:
         for each in (self._wanted, self._ahead, self._failed):
             each.pop(cached, None)
         if cached.copy is not None:
-            self._obsolete.append(cached.copy)
+            self._obsolete.append((cached, cached.copy))
             cached.copy = None
             self._free(cached)
         _wake(cached)  # Readers that are still there ask again.

@@ -81,6 +81,14 @@ class _Garbage(NamedTuple):
     """The object's entry as a page, if everything below it is garbage too."""
 
 
+class Unnamed(NamedTuple):
+    """The stored objects that a partition's manifest does not name, and never will."""
+
+    garbage: list[str]
+    kept: list[str]
+    """Those that have a marker."""
+
+
 class _KeptTopicError(StoreError):
     """An unknown topic has a marker."""
 
@@ -130,6 +138,11 @@ class Collector:
         self._deleted_topics: dict[str, int] = {}
         """The directory of each deleted topic, and the time when its deletion is due."""
 
+    @property
+    def delay_ms(self) -> int:
+        """How long garbage stays, and how long a write may take to complete."""
+        return self._delay_ms()
+
     def discard(
         self,
         partition: ArchivedPartition,
@@ -146,6 +159,13 @@ class Collector:
         """Look for the garbage of a partition, after late writes have completed."""
         owner, soon_ms = _owner(partition), self._clock.now_ms() + self._delay_ms()
         self._sweeps[owner] = min(self._sweeps.get(owner, soon_ms), soon_ms)
+
+    async def sweep_now(self, partition: ArchivedPartition) -> Unnamed | None:
+        """Sweep a partition; ``None`` if nothing may be deleted yet. Raises :exc:`OttlaError`."""
+        if not await self._claims.may_delete():
+            return None
+        await self._later.keep_uploads(partition)
+        return await self._sweep(_owner(partition))
 
     async def keep_later_uploads(self, partition: ArchivedPartition) -> None:
         """Must precede a change of the partition's archive; raises :exc:`OttlaError`."""
@@ -290,16 +310,16 @@ class Collector:
             self.sweep_soon(partition)
             raise
 
-    async def _sweep(self, partition: _Owner) -> None:
+    async def _sweep(self, partition: _Owner) -> Unnamed | None:
         directory = self._objects.directory(partition)
         survey = Survey(self._objects.store, directory)
-        unused = await survey.kept()
+        unused, found = await survey.kept(), Unnamed([], [])
         for folder in await self._directories_in(directory):
             listed = await self._objects.store.list(folder)
             image = self._catch_up.image
             current = image.partition(partition.topic_partition)
             if partition.topic_id not in image.topic_names or not current or not current.archive:
-                return
+                return None
             archive, markers = current.archive, await survey.kept()  # They precede their commit.
             async for stored in paced(listed):
                 name = stored.name[len(directory) + 1 :]
@@ -308,14 +328,17 @@ class Collector:
                 if is_kept(name, markers):
                     unused -= {attempt_of(name), marker_of(name)}
                     if parsed.start_offset >= archive.start_offset:
+                        found.kept.append(name)
                         continue
                 if parsed.version > archive.version and parsed.leader_epoch >= current.leader_epoch:
                     # It may still be committed; if not, its attempt has asked for a sweep.
                     continue
                 if not await self._is_needed(partition, archive, name, parsed.start_offset):
                     self._add(partition, name)
+                    found.garbage.append(name)
         for marker in sorted(unused):
             self._add(partition, f"{KEPT}/{marker}")
+        return found
 
     async def _is_needed(
         self, partition: ArchivedPartition, archive: Archive, name: str, offset: int

@@ -1,7 +1,8 @@
 """Cuts closed segments into chunks, and uploads them. It blocks, so a broker has a process for it.
 
 Every batch is verified, and must follow the previous one. Batches of aborted transactions are left
-out, so the archive needs no transaction index.
+out, so the archive needs no transaction index. So are erased records, which a segment may still
+have. The same process replaces the chunks that were uploaded before an erasure.
 """
 
 from __future__ import annotations
@@ -15,11 +16,14 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
+from ottla.cluster.replicas.archive.survey import Survey
 from ottla.model.archive import ArchiveEntry
+from ottla.model.erasures import Erasure
 from ottla.model.errors import CorruptMessageError
-from ottla.model.ids import NO_TIMESTAMP_MS, Offset
+from ottla.model.ids import NO_TIMESTAMP_MS, Offset, TopicId
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
+from ottla.record.erasing import Eraser
 from ottla.runtime.files import Buffer, FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.objects import ObjectStore
@@ -44,7 +48,19 @@ PUTS_AT_ONCE: Final = 4
 """One connection to a cloud's store carries less than 100 MB/s."""
 
 
-class UploadJob(Struct, frozen=True, kw_only=True):
+class PartitionErasures(Struct, frozen=True):
+    """Some of the erasures that reach a partition."""
+
+    erasures: tuple[Erasure, ...]
+    topic_id: TopicId
+    partition: int
+
+    def eraser(self) -> Eraser:
+        """Return their filter."""
+        return Eraser(self.erasures, self.topic_id, self.partition)
+
+
+class UploadJob(Struct, frozen=True, kw_only=True, tag=True):
     """The offsets from ``start_offset`` to the end of the last segment."""
 
     log_directory: str
@@ -58,6 +74,21 @@ class UploadJob(Struct, frozen=True, kw_only=True):
     unique: str
     wall_ms: int
     chunk_bytes: int = CHUNK_BYTES
+    erasures: PartitionErasures | None = None
+
+
+class ErasureJob(Struct, frozen=True, kw_only=True, tag=True):
+    """Chunks to read, and to store again under a new name if they have erased records."""
+
+    chunks: tuple[ArchiveEntry, ...]
+    erasures: PartitionErasures
+    directory: str
+    version: int
+    leader_epoch: int
+    unique: str
+
+
+Job = UploadJob | ErasureJob
 
 
 def aborted_in(log: PartitionLog, offsets: range) -> tuple[Aborted, ...]:
@@ -111,20 +142,45 @@ def _entry(
     )
 
 
-async def upload(
-    job: UploadJob,
+def upload(
+    job: Job,
     *,
     file_system: FileSystem,
     store: ObjectStore,
     has_read: Callable[[int], None] = lambda _size_bytes: None,
 ) -> AsyncGenerator[ArchiveEntry, None]:
-    """Yield the entries of the stored chunks, in order.
+    """Yield the entries of the stored chunks, in order; for an erasure, also the unchanged ones.
 
     Raises:
         StoreError: the store failed.
         OSError: a segment cannot be read; it may have been deleted.
         OttlaError: a segment is damaged, or was truncated.
     """
+    if isinstance(job, ErasureJob):
+        return _erase(job, store, has_read)
+    return _upload(job, file_system, store, has_read)
+
+
+async def _erase(
+    job: ErasureJob, store: ObjectStore, has_read: Callable[[int], None]
+) -> AsyncGenerator[ArchiveEntry, None]:
+    names, eraser = ObjectNames(job.version, job.leader_epoch, job.unique), job.erasures.eraser()
+    survey, gathered = Survey(store, job.directory, has_read=has_read), GatheredChunks()
+    for chunk in job.chunks:
+        content = await survey.read(chunk)
+        if (kept := eraser.apply_to_all(content)) is content:
+            yield chunk
+            continue
+        writer = ChunkWriter(gathered, chunk.offsets)
+        writer.add(memoryview(kept), chunk.end_offset)
+        for entry, buffers in gathered.take(writer, names, wall_ms=chunk.newest_ms):
+            await store.put(f"{job.directory}/{entry.name}", buffers)
+            yield entry
+
+
+async def _upload(
+    job: UploadJob, file_system: FileSystem, store: ObjectStore, has_read: Callable[[int], None]
+) -> AsyncGenerator[ArchiveEntry, None]:
     aborted = AbortedTransactions(job.aborted)
 
     def leaves_out(header: BatchHeader) -> bool:
@@ -133,7 +189,8 @@ async def upload(
     names = ObjectNames(job.version, job.leader_epoch, job.unique)
     gathered = GatheredChunks(job.chunk_bytes)
     offsets = range(job.start_offset, job.segments[-1].next_offset)
-    writer = ChunkWriter(gathered, offsets, leaves_out=leaves_out)
+    eraser = None if job.erasures is None else job.erasures.eraser()
+    writer = ChunkWriter(gathered, offsets, leaves_out=leaves_out, eraser=eraser)
     puts: deque[tuple[ArchiveEntry, asyncio.Future[None]]] = deque()
     try:
         for content, next_offset in _read(job, file_system):

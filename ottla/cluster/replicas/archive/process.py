@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from ottla.cluster.replicas.archive.cutting import UploadJob
+from ottla.cluster.replicas.archive.cutting import Job
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
 from ottla.model.archive import ArchiveEntry
 from ottla.runtime.child_process import ChildProcess
@@ -28,7 +28,7 @@ Uploaded = Callable[[ArchiveEntry], bool]
 class UploadRunner(Protocol):
     """Does one job at a time."""
 
-    async def run(self, job: UploadJob, uploaded: Uploaded) -> JobEnded:
+    async def run(self, job: Job, uploaded: Uploaded) -> JobEnded:
         """Upload the job's chunks, or the first of them."""
 
     async def stop(self) -> None:
@@ -54,7 +54,7 @@ class UploadProcess:
         self._gives_way = gives_way
         """False from the time that a job was starved, until the process is idle."""
 
-    async def run(self, job: UploadJob, uploaded: Uploaded) -> JobEnded:
+    async def run(self, job: Job, uploaded: Uploaded) -> JobEnded:
         try:
             process = await self._started()
             process.send(msgspec.json.encode(job) + b"\n")

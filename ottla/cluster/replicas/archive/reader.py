@@ -29,7 +29,7 @@ from ottla.cluster.replicas.archive.cache import (
     ReadablePartition,
     too_many_downloads,
 )
-from ottla.model.archive import ArchiveEntry
+from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
@@ -69,11 +69,11 @@ class ArchiveReader:
     def __init__(self, cache: ChunkCache, clock: Clock) -> None:
         self.objects: Final = cache.objects
         self.failures: Final = cache.failures
-        self._cache = cache
+        self.cache: Final = cache
         self._located: dict[tuple[TopicId, int], list[ArchiveEntry]] = {}
         self._located_count = 0
-        self._located_in: dict[tuple[TopicId, int], ArchiveEntry] = {}
-        """The manifest in which the oldest of a partition's located entries were found."""
+        self._located_in: dict[tuple[TopicId, int], Archive] = {}
+        """The archive in which the oldest of a partition's located entries were found."""
         self._work: OrderedDict[Hashable, asyncio.Task[Any]] = OrderedDict()
         """Searches and lookups that are running or have just failed, least recently used first."""
         self._results: ExpiringCache[Hashable, tuple[Any]] = ExpiringCache(WANTED_MAX, clock)
@@ -82,7 +82,7 @@ class ArchiveReader:
     async def run(self) -> None:
         """Download until cancelled."""
         try:
-            await self._cache.run()
+            await self.cache.run()
         finally:
             for task in self._work.values():
                 task.cancel()
@@ -112,10 +112,10 @@ class ArchiveReader:
             minimum_one=minimum_one,
         )
         read = cached.at_once(partial(read_copy, cached_only=True))
-        read = read or await self._cache.use(cached, read_copy)
+        read = read or await self.cache.use(cached, read_copy)
         assert read is not None, "a read that may wait does not give up"
         entry = cached.chunk.entry
-        self._cache.release(cached, is_finished=read.next_offset >= entry.end_offset)
+        self.cache.release(cached, is_finished=read.next_offset >= entry.end_offset)
         if 2 * read.next_offset >= entry.start_offset + entry.end_offset:
             self._read_ahead(partition, entry.end_offset)
         return ArchiveRead(
@@ -136,21 +136,28 @@ class ArchiveReader:
     def _cached(
         self, partition: ReadablePartition, offset: int, wake: Callable[[], None]
     ) -> Cached | None:
+        log, root = _log_of(partition), _manifest(partition)
+        seen = self._located_in.get(log)
+        is_outdated = seen is not None and seen.manifest != root
+        if seen and is_outdated and self.objects.erasures.after(partition, seen.erasures_collected):
+            self._forget_located(log)
         if entries := self._located_from(partition, offset):
             try:
-                return self._cache.get(ArchivedChunk(partition, entries[0]), wake)
+                return self.cache.get(ArchivedChunk(partition, entries[0]), wake)
             except ArchiveReadError:
                 # An archive that was repaired or discarded may have other objects for the offsets.
-                log, root = _log_of(partition), _manifest(partition)
-                if self._located_in[log] == root:
+                if not is_outdated:
                     raise
-                del self._located_in[log]
-                self._located_count -= len(self._located.pop(log))
+                self._forget_located(log)
         if (search := self._locate(partition, offset)) is not None:
             if search.done():
                 search.result()  # raises its error
             search.add_done_callback(lambda _: wake())
         return None
+
+    def _forget_located(self, log: tuple[TopicId, int]) -> None:
+        del self._located_in[log]
+        self._located_count -= len(self._located.pop(log))
 
     def _read_ahead(self, partition: ReadablePartition, offset: int) -> None:
         wanted, size_bytes = [], 0
@@ -161,7 +168,7 @@ class ArchiveReader:
             offset, size_bytes = entry.end_offset, size_bytes + entry.size_bytes
             if size_bytes >= READ_AHEAD_BYTES:
                 break
-        self._cache.read_ahead(wanted)
+        self.cache.read_ahead(wanted)
         if offset < partition.local_start_offset and not self._located_from(partition, offset):
             self._locate(partition, offset)
 
@@ -174,14 +181,14 @@ class ArchiveReader:
 
     def _locate(self, partition: ReadablePartition, offset: int) -> asyncio.Task[None] | None:
         """Search the manifest; ``None`` if this broker's metadata does not reach ``offset`` yet."""
-        root = _manifest(partition)
-        if root is None or not root.start_offset <= offset < root.end_offset:
+        archive, root = partition.archive, _manifest(partition)
+        if archive is None or root is None or not root.start_offset <= offset < root.end_offset:
             return None
         key = _log_of(partition), root.name, offset
 
         async def search() -> None:
             found: list[ArchiveEntry] = []
-            load = self._cache.loader(partition)
+            load = self.cache.loader(partition)
             chunks = manifest.chunks(root, load, from_offset=offset)
             # A damaged page fails the readers of its own offsets only.
             found.append(await anext(chunks))
@@ -189,7 +196,7 @@ class ArchiveReader:
                 while len(found) < LOCATED_AT_ONCE and (entry := await anext(chunks, None)):
                     found.append(entry)
             self._keep(partition, found, root.start_offset)
-            self._located_in.setdefault(_log_of(partition), root)
+            self._located_in.setdefault(_log_of(partition), archive)
             del self._work[key]
 
         return self._shared(key, search)
@@ -243,7 +250,7 @@ class ArchiveReader:
     ) -> FoundRecord | None:
         """Find the first record with the largest timestamp, unless that is before ``from_ms``."""
         best: FoundRecord | None = None
-        load = self._cache.loader(partition)
+        load = self.cache.loader(partition)
         candidates = [each async for each in self._covering(partition, offsets)]
         while candidates:
             entry = max(candidates, key=lambda each: (each.max_timestamp_ms, -each.start_offset))
@@ -292,7 +299,7 @@ class ArchiveReader:
     ) -> AsyncIterator[ArchiveEntry]:
         return manifest.chunks(
             _root(partition, offsets),
-            self._cache.loader(partition),
+            self.cache.loader(partition),
             from_offset=offsets.start,
             where=lambda each: each.start_offset < offsets.stop and where(each),
         )
@@ -300,7 +307,7 @@ class ArchiveReader:
     def _covering(
         self, partition: ReadablePartition, offsets: range
     ) -> AsyncIterator[ArchiveEntry]:
-        return manifest.covering(_root(partition, offsets), offsets, self._cache.loader(partition))
+        return manifest.covering(_root(partition, offsets), offsets, self.cache.loader(partition))
 
     async def _ask(
         self,
@@ -313,13 +320,13 @@ class ArchiveReader:
 
         async def ask() -> T:
             woken = asyncio.Event()
-            while (cached := self._cache.get(ArchivedChunk(partition, entry), woken.set)) is None:
+            while (cached := self.cache.get(ArchivedChunk(partition, entry), woken.set)) is None:
                 await woken.wait()
                 woken.clear()
             try:
-                result = await self._cache.use(cached, lambda copy: look_up(copy, *arguments))
+                result = await self.cache.use(cached, lambda copy: look_up(copy, *arguments))
             finally:
-                self._cache.release(cached, is_finished=True)
+                self.cache.release(cached, is_finished=True)
             self._results.put(key, (result,))
             del self._work[key]
             return result

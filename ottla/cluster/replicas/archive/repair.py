@@ -3,6 +3,8 @@
 Each step is an ordinary change of the archive: new objects under new names, then a commit that the
 controller accepts only from the current leader. So a repair can be interrupted at any time, and
 uploads continue between its steps. It never moves the archive's start or end, and deletes nothing.
+
+Erased records are removed from what a replica or a backup supplies.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from ottla.cluster.replicas.archive.building import Replacements, empty_chunk
+from ottla.cluster.replicas.archive.cutting import PartitionErasures
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import matches
 from ottla.model.archive import ArchiveEntry
@@ -23,9 +26,12 @@ from ottla.model.archive_repair import (
     ArchiveFault,
     Piece,
 )
+from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
+from ottla.record.batch import crc_matches
 from ottla.runtime.files import Buffer
-from ottla.runtime.scheduler import in_slices
+from ottla.runtime.scheduler import in_slices, paced
+from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.candidates import examine
 from ottla.storage.chunks.names import (
     KEPT,
@@ -53,7 +59,10 @@ class Repair:
         put: Callable[[str, Buffer], Awaitable[None]],
         commit: Callable[[Step], Awaitable[None]],
         read_replica: Callable[[range, int], Awaitable[Piece | None]],
+        erasures: PartitionErasures | None = None,
+        erasing_before: int = 0,
     ) -> None:
+        """Chunks before ``erasing_before`` may still have records of the ``erasures``."""
         self.faults: list[ArchiveFault] = []
         self.unreadable: dict[ArchiveEntry, str] = {}
         """What it has no source for, with the problems."""
@@ -63,6 +72,8 @@ class Repair:
         self._put = put
         self._commit = commit
         self._read_replica = read_replica
+        self._erasures = erasures
+        self._erasing_before = erasing_before
 
     async def run(self) -> None:
         """Repair the pages first, because uploads wait for them."""
@@ -151,10 +162,26 @@ class Repair:
             if spare is not None:
                 return FROM_STORE, lost, spare
         local = await self._read_replica(lost.offsets, piece_bytes_for(lost.name))
-        for source, piece in ((FROM_REQUEST, self._check.supplied), (FROM_REPLICA, local)):
+        for source, whole in ((FROM_REQUEST, self._check.supplied), (FROM_REPLICA, local)):
+            piece = None if whole is None else await self._erased(whole)
             if piece is not None and (chunk := await self._entry_of(piece, lost)):
                 return source, chunk, piece.batches
         return None
+
+    async def _erased(self, piece: Piece) -> Piece | None:
+        """Return a piece without erased records; ``None`` if it is damaged."""
+        if self._erasures is None:
+            return piece
+        eraser, kept = self._erasures.eraser(), bytearray()
+        try:
+            async for batch in paced(batches_in(piece.batches)):
+                if not crc_matches(batch):  # Erasing would give it a valid checksum.
+                    return None
+                if (rest := eraser.apply(batch)).header.record_count:
+                    kept += rest.view
+        except CorruptMessageError:
+            return None
+        return Piece(piece.offsets, bytes(kept))
 
     async def _entry_of(self, piece: Piece, lost: ArchiveEntry) -> ArchiveEntry | None:
         """Return the entry of a piece, if it has records of ``lost``."""
@@ -163,10 +190,13 @@ class Repair:
             return None
         if not is_placeholder(lost.name):
             if offsets == lost.offsets:
-                return lost if await matches(memoryview(piece.batches), lost) else None
-            if offsets != live:
+                if await matches(memoryview(piece.batches), lost):
+                    return lost
+                if lost.start_offset >= self._erasing_before:
+                    return None
+            elif offsets != live:
                 return None
-            offsets = lost.offsets  # Its first records were deleted, so no checksum applies.
+            offsets = lost.offsets  # Records were deleted or erased, so no checksum applies.
         epochs, start = self._found.archive.epochs, piece.offsets.start
         found = await in_slices(examine("", start, piece.batches, epochs, wall_ms=lost.newest_ms))
         if found is None or not covering(lost, piece.offsets).contains(found.entry):

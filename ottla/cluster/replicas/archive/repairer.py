@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.replicas.archive.archiver import RETRY_MAX_MS, ROUND_INTERVAL_MS, Archiver
+from ottla.cluster.replicas.archive.erasure_index import end_of
 from ottla.cluster.replicas.archive.failures import ReadFailure, ReadFailures
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.local_pieces import local_piece
@@ -169,6 +170,8 @@ class Repairer:
             put=lambda name, content: objects.store.put(f"{directory}/{name}", content),
             commit=partial(self._archiver.amend, partition),
             read_replica=partial(local_piece, partition, readers=self._readers),
+            erasures=objects.erasures.of(partition),
+            erasing_before=end_of(objects.erasures.after(partition, archive.erasures_applied)),
         )
         await repair.run()
         report.faults += repair.faults

@@ -16,7 +16,8 @@ from typing import Final
 
 import msgspec
 
-from ottla.cluster.replicas.archive.cutting import UploadJob, upload
+from ottla.cluster.replicas.archive.cutting import Job, upload
+from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
 from ottla.cluster.replicas.compaction.worker import OrphanedError, ReadThrottle
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OttlaError
@@ -34,6 +35,8 @@ class JobEnded(msgspec.Struct, frozen=True, kw_only=True):
     failure: str = ""
     is_of_log: bool = False
     """Whether the failure was in reading the log."""
+    is_of_object: bool = False
+    """Whether the next chunk of an erasure is missing, damaged or denied."""
     is_starved: bool = False
 
 
@@ -46,10 +49,14 @@ class Report(msgspec.Struct, frozen=True):
 
 def ended_by(error: OttlaError | OSError) -> JobEnded:
     """Describe an error of :func:`upload`."""
-    return JobEnded(failure=str(error), is_of_log=not isinstance(error, StoreError))
+    return JobEnded(
+        failure=str(error),
+        is_of_log=not isinstance(error, StoreError),
+        is_of_object=isinstance(error, OBJECT_FAULTS),
+    )
 
 
-async def _work(job: UploadJob, store: ObjectStore, parent: int) -> JobEnded:
+async def _work(job: Job, store: ObjectStore, parent: int) -> JobEnded:
     pace = ReadThrottle(math.inf, is_orphaned=lambda: os.getppid() != parent)
     chunks = upload(job, file_system=PosixFileSystem(), store=store, has_read=pace.has_read)
     try:
@@ -74,7 +81,7 @@ def main() -> None:
     try:
         with asyncio.Runner() as runner:
             while (line := sys.stdin.buffer.readline()).endswith(b"\n"):
-                job = msgspec.json.decode(line, type=UploadJob)
+                job = msgspec.json.decode(line, type=Job)
                 _send(Report(end=runner.run(_work(job, store, parent))))
     except (ConnectionError, OrphanedError):
         os._exit(1)  # Python would try to flush the broken connection again.

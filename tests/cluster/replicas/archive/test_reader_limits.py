@@ -7,7 +7,9 @@ from uuid import UUID
 
 import pytest
 
+from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.cache import WANTED_MAX, ArchiveReadError
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.reader import (
     LOCATED_AT_ONCE,
     LOCATED_MAX,
@@ -17,6 +19,7 @@ from ottla.cluster.replicas.archive.reader import (
 from ottla.model.archive import Archive
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.runtime.cache import IDLE_MS
 from ottla.simulation.loop import let_pass
@@ -124,9 +127,11 @@ async def test_new_lookup_displaces_only_a_result_that_has_long_been_idle(idle_m
 class Manifests:
     """A cache that has pages of one-offset chunks, but whose chunks never arrive."""
 
-    objects = failures = None
+    failures = None
 
     def __init__(self):
+        metadata = MetadataCache(ClusterImage(cluster_id="cluster"))
+        self.objects = ArchiveObjects(None, metadata, ManualClock())
         self.reader = ArchiveReader(self, ManualClock())
         self.chunks = [entry(n, n + 1) for n in range(200)]
         self.asked, self.has_failed, self.partitions = 0, False, 0
