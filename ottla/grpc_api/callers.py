@@ -8,6 +8,7 @@ metadata ``client-id-bin``, or else the first comment in the user agent.
 from __future__ import annotations
 
 import base64
+import re
 import time
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
@@ -38,6 +39,7 @@ _USER_AGENT: Final = "user-agent"
 _BASIC: Final = "basic"
 _BEARER: Final = "bearer"
 _CERTIFICATE: Final = "x509_pem_cert"
+_COLON: Final = re.compile(":")
 _PEERS_REMEMBERED: Final = 1_024
 
 
@@ -142,11 +144,10 @@ class Callers:
         except ValueError:
             raise AuthenticationError("the call's authorization header is malformed") from None
         # Both a name and a password may contain colons, so any colon may be the separator.
-        head = login[: USER_NAME_CHARACTERS_MAX + 1]
         known = [
-            (login[:index], login[index + 1 :])
-            for index, character in enumerate(head)
-            if character == ":" and self._passwords.has_user(login[:index])
+            (login[: colon.start()], login[colon.end() :])
+            for colon in _COLON.finditer(login, 0, USER_NAME_CHARACTERS_MAX + 1)
+            if self._passwords.has_user(login[: colon.start()])
         ]
         if not known and not self._checks_users:
             raise AuthenticationError("no such user")  # at once: no client gets this error

@@ -93,7 +93,7 @@ class Passwords:
             for each in ScramMechanism
         }
         self._hashing = asyncio.Lock()
-        self._checked: dict[bytes, ScramCredential] = {}
+        self._checked: dict[bytes, Proof] = {}
         """What was right before, because finding that out takes milliseconds: the password's
         fingerprint with a key of this process, and the credential that it was right for."""
 
@@ -103,8 +103,9 @@ class Passwords:
         A user may have another password for each mechanism, and either counts.
         """
         logins = [(user, password)]
-        attempts = self._attempts(logins)
-        return self._remembered(attempts) or self._accept(_first_right(attempts), logins)
+        return self._remembered(logins) or self._accept(
+            _first_right(self._attempts(logins)), logins
+        )
 
     async def first_match_in_thread(self, logins: Sequence[tuple[str, str]]) -> Proof:
         """Find the first pair of user and password that passes :meth:`check`.
@@ -113,7 +114,7 @@ class Passwords:
 
         Raises :exc:`AuthenticationUnavailableError` if too many logins are waiting.
         """
-        if proof := self._remembered(self._attempts(logins)):
+        if proof := self._remembered(logins):
             return proof
         try:
             async with asyncio.timeout(LOGIN_WAIT_MAX_S):
@@ -124,9 +125,8 @@ class Passwords:
                 "logins are waiting; retry here or on another broker"
             ) from None
         try:
-            attempts = self._attempts(logins)
-            return self._remembered(attempts) or self._accept(
-                await asyncio.to_thread(_first_right, attempts), logins
+            return self._remembered(logins) or self._accept(
+                await asyncio.to_thread(_first_right, self._attempts(logins)), logins
             )
         finally:
             self._hashing.release()
@@ -138,10 +138,11 @@ class Passwords:
             for mechanism in ScramMechanism
         ]
 
-    def _remembered(self, attempts: Sequence[_Attempt]) -> Proof | None:
-        for user, password, mechanism, credential in attempts:
-            if self._checked.get(self._fingerprint(user, password)) == credential:
-                return Proof(UserMechanism(user, mechanism), credential)
+    def _remembered(self, logins: Sequence[tuple[str, str]]) -> Proof | None:
+        for user, password in logins:
+            proof = self._checked.get(self._fingerprint(user, password))
+            if proof and proof.of.user == user and not proof.is_revoked(self._credentials()):
+                return proof
         return None
 
     def _accept(self, right: _Attempt | None, logins: Sequence[tuple[str, str]]) -> Proof:
@@ -150,8 +151,9 @@ class Passwords:
         user, password, mechanism, credential = right
         if len(self._checked) >= 2 * len(self._credentials()):
             self._checked.clear()  # at least half are of changed passwords or deleted users
-        self._checked[self._fingerprint(user, password)] = credential
-        return self.proof(user, mechanism, credential)
+        proof = self.proof(user, mechanism, credential)
+        self._checked[self._fingerprint(user, password)] = proof
+        return proof
 
     def proof(self, user: str, mechanism: ScramMechanism, matched: ScramCredential) -> Proof:
         """Complete a login; raises :exc:`AuthenticationUnavailableError` if it must be repeated."""
