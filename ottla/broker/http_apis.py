@@ -16,10 +16,9 @@ from ottla.cluster.api.services import Services
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.calls import Calls
-from ottla.http.asgi import Application
 from ottla.http.cross_site import CrossSiteGuard
 from ottla.http.errors import headers_of
-from ottla.http.server import Response
+from ottla.http.server import Handler, Response
 from ottla.metrics.instruments import Instruments
 from ottla.model.errors import OttlaError
 from ottla.model.limits import GRPC_CALLS_MAX, KIB
@@ -65,8 +64,8 @@ class HttpApis:
         )
 
     @property
-    def by_prefix(self) -> Mapping[bytes, Callable[[], Application]]:
-        """What creates the application for each path prefix."""
+    def by_prefix(self) -> Mapping[bytes, Callable[[], Handler]]:
+        """What creates the API for each path prefix."""
         return {b"/v1/": self.pubsub}
 
     def open(self, served: Services, metadata: MetadataCache, tokens: TokenVerifier | None) -> None:

@@ -16,10 +16,11 @@ from urllib.parse import unquote_to_bytes
 from msgspec import Struct
 
 from ottla.http import events
-from ottla.http.asgi import Message, Receive, Send
 from ottla.http.client import Client
+from ottla.http.connection import Connection
 from ottla.http.cross_site import CLIENT_ID_HEADER, CrossSiteGuard
 from ottla.http.errors import HttpRequestError, body_of, headers_of, is_transient, status_of
+from ottla.http.parsing import Head
 from ottla.http.preconditions import reject_unevaluated
 from ottla.http.request import Request
 from ottla.model.errors import OttlaError
@@ -71,7 +72,7 @@ class Route(Struct, frozen=True):
 
 
 class Api:
-    """An ASGI application."""
+    """Serves the requests for its routes."""
 
     def __init__(
         self, routes: Sequence[Route], *, guard: CrossSiteGuard, login: Login, memory: RequestMemory
@@ -88,8 +89,8 @@ class Api:
             for path in dict.fromkeys(route.path for route in routes)
         ]
 
-    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
-        request = Request(scope, receive, send, memory=self._memory)
+    async def __call__(self, connection: Connection, head: Head) -> None:
+        request = Request(connection, head, memory=self._memory)
         request.response_headers = self._guard.response_headers(request.headers)
         try:
             await self._serve(request)

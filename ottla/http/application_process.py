@@ -23,7 +23,7 @@ from typing import Final, NoReturn
 import msgspec
 from msgspec import Struct
 
-from ottla.http.asgi import CONNECTION, Application, Message, Receive, Send
+from ottla.http.asgi import Application, Message, Receive, Send
 from ottla.model.limits import KIB, MIB
 from ottla.runtime.child_process import ChildProcess
 
@@ -94,8 +94,7 @@ class ApplicationProcess:
                     raise ProcessUnavailableError(f"cannot start the process: {error}") from None
                 child.send(msgspec.json.encode(self._setup) + b"\n")
                 self._link = _Link(child, self._idle_s)
-        extensions = {key: it for key, it in scope["extensions"].items() if key != CONNECTION}
-        await self._link.relay({**scope, "extensions": extensions}, body, send)
+        await self._link.relay(scope, body, send)
 
 
 class _Link:

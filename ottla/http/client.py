@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Sequence
+from functools import lru_cache
 from ipaddress import ip_address
 from typing import Any
 
@@ -33,4 +34,9 @@ class Client(Struct, frozen=True, kw_only=True):
     @property
     def is_private(self) -> bool:
         """Whether a password is safe on the connection: it is encrypted, or stays here."""
-        return self.is_encrypted or ip_address(self.local[0]).is_loopback
+        return self.is_encrypted or _is_loopback(self.local[0])
+
+
+@lru_cache(maxsize=64)
+def _is_loopback(local_host: str) -> bool:
+    return ip_address(local_host).is_loopback

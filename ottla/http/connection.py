@@ -1,23 +1,18 @@
-"""One HTTP connection: moves bytes between its socket and h11, within limits of time and size."""
+"""One HTTP connection: reads requests and writes responses, within limits of time and size."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
 from collections.abc import Callable
 from typing import Final
 
-import h11
-
 from ottla.http.client import Client
+from ottla.http.errors import Headers
+from ottla.http.parsing import HTTP_REQUEST_BYTES_MAX, Head, MalformedRequestError, RequestParser
+from ottla.http.response_framing import ResponseFraming
 from ottla.model.limits import HTTP_RESPONSE_TIMEOUT_S, KIB
 from ottla.runtime.scheduler import Work, give_way
-
-HTTP_REQUEST_BYTES_MAX: Final = 64 * KIB
-"""The limit of an HTTP request line plus headers. A subscription's position has about five
-characters per partition.
-"""
 
 HTTP_REQUEST_TIMEOUT_S: Final = 15.0
 """The time to send an HTTP request's headers, and a console form. Also the time for which a
@@ -32,15 +27,16 @@ HTTP_WRITE_BYTES_MAX: Final = 256 * KIB
 reader is served, one that has stopped is disconnected, and little is buffered for either.
 """
 
-HTTP_CHUNKS_PER_PART_MAX: Final = 64
-"""Chunks of a body that are returned together; a chunk may have a single byte."""
-
 _READ_BYTES: Final = 64 * KIB
-_ABSOLUTE_TARGET: Final = re.compile(rb"https?://([^/?#@]+)(?:/|(?=\?)|\Z)(.*)", re.IGNORECASE)
+_SKIPPED_PARTS_MAX: Final = 64
+"""How many parts of an unread body are discarded to keep the connection."""
+
+_UNPARSED: Final = Head(b"", b"", "1.0", [], 0, keeps_alive=False, expects_continue=False)
+"""Stands for a request whose head is incomplete or malformed."""
 
 
 class Connection:
-    """Serves one request at a time. Malformed input raises :exc:`h11.RemoteProtocolError`."""
+    """Serves one request at a time. Malformed input raises :exc:`MalformedRequestError`."""
 
     def __init__(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, client: Client
@@ -48,102 +44,87 @@ class Connection:
         self.client: Final = client
         self._reader = reader
         self._writer = writer
-        self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=HTTP_REQUEST_BYTES_MAX)
+        self._parser = RequestParser()
         self.has_logged_in = False
         """Whether an API has admitted one of its requests."""
-        self._omits_body = False
-        self._is_ambiguous = False
-        """Whether a proxy may disagree about where the request ends (RFC 9112, section 6.1)."""
-        self._head = b""
-        """The head of the response, which is sent together with the start of its body."""
+        self._request = _UNPARSED
+        self._awaits_continue = False
+        self._response: ResponseFraming | None = None
 
     @property
     def has_begun_request(self) -> bool:
         """Whether any part of the next request has arrived."""
-        return self._http.their_state is not h11.IDLE or bool(self._http.trailing_data[0])
+        return self._request is not _UNPARSED or bool(self._parser.unparsed)
 
     @property
     def can_respond(self) -> bool:
         """Whether no response to the current request has been started."""
-        return self._http.our_state in {h11.IDLE, h11.SEND_RESPONSE}
+        return self._response is None
 
     def start_next_request(self) -> bool:
         """Return whether the connection can take another request."""
-        is_done = self._http.our_state is h11.DONE and self._http.their_state is h11.DONE
-        if not is_done or self._writer.is_closing():
+        response = self._response
+        if response is None or not response.permits_next or self._writer.is_closing():
             return False
-        self._http.start_next_cycle()
-        self._omits_body = False
+        self._request, self._response = _UNPARSED, None
         return True
-
-    def logged_in(self) -> None:
-        """Note that an API has admitted the request."""
-        self.has_logged_in = True
 
     async def read_request(
         self, idle_s: float, may_keep: Callable[[], bool] = lambda: True
-    ) -> h11.Request | None:
+    ) -> Head | None:
         """Read the head of a request; ``None`` at the end. Raises :exc:`TimeoutError`.
 
         A head that arrives in parts is awaited only while ``may_keep``.
         """
         if not self.has_begun_request:
             async with asyncio.timeout(idle_s):
-                await self._read(HTTP_REQUEST_BYTES_MAX)
-        async with asyncio.timeout(HTTP_REQUEST_TIMEOUT_S):
-            while (event := self._http.next_event()) is h11.NEED_DATA:
-                if not may_keep():
-                    raise h11.RemoteProtocolError("too many requests are incomplete; retry", 503)
-                await self._read(HTTP_REQUEST_BYTES_MAX)
-        if not isinstance(event, h11.Request):
-            return None
-        self._omits_body = event.method == b"HEAD"
-        names = {name for name, _ in event.headers}
-        self._is_ambiguous = names >= {b"content-length", b"transfer-encoding"}
-        return event if event.target.startswith(b"/") else _in_origin_form(event)
+                if not await self._read():
+                    return None
+        self._request = self._parser.next_head() or await self._read_rest_of_head(may_keep)
+        self._awaits_continue = self._request.expects_continue
+        return self._request
 
-    async def read_body(self) -> tuple[bytes, bool]:
-        """Return the next part of the body, and whether more follows."""
-        data, has_more = self._buffered_body()
-        while has_more and not data:
-            if self._http.they_are_waiting_for_100_continue:
-                proceed = h11.InformationalResponse(status_code=100, headers=[])
-                self._write(self._http.send(proceed))
-            await self._read(_READ_BYTES)
-            data, has_more = self._buffered_body()
-        if has_more:
+    async def read_body(self, deadline_s: float | None = None) -> tuple[bytes, bool]:
+        """Return the next part of the body, and whether more follows.
+
+        Raises :exc:`TimeoutError` at ``deadline_s``, by the clock of the event loop.
+        """
+        parser = self._parser
+        while not (data := parser.next_body_part()) and parser.has_more_body:
+            if self._awaits_continue:
+                self._awaits_continue = False
+                self._write(b"HTTP/1.1 100 \r\n\r\n")
+            async with asyncio.timeout_at(deadline_s):
+                if not await self._read():
+                    raise MalformedRequestError("the client disconnected before the body's end")
+        self._awaits_continue = False
+        if parser.has_more_body:
             await give_way(Work.WRITE)
-        return data, has_more
+        return data, parser.has_more_body
 
     async def wait_disconnected(self) -> None:
         """Wait until the client is gone, and keep what it sends meanwhile for the next request."""
         with contextlib.suppress(OSError):
-            while len(self._http.trailing_data[0]) <= HTTP_REQUEST_BYTES_MAX:
-                if not await self._read(HTTP_REQUEST_BYTES_MAX):
+            while len(self._parser.unparsed) <= HTTP_REQUEST_BYTES_MAX:
+                if not await self._read():
                     return
             await asyncio.Event().wait()  # from here on, only a failed write shows it
 
-    def start_response(self, status: int, headers: list[tuple[bytes, bytes]]) -> None:
+    def start_response(self, status: int, headers: Headers) -> None:
         """Begin the response. It closes the connection if the request has not fully arrived."""
-        with contextlib.suppress(h11.RemoteProtocolError):
-            self._buffered_body()
-        if self._http.their_state is not h11.DONE or self._is_ambiguous:
-            headers = [*headers, (b"Connection", b"close")]
-        self._head = self._http.send(h11.Response(status_code=status, headers=headers))
+        assert self._response is None, "the response has been started"
+        self._awaits_continue = False
+        keeps_alive = self._skip_body() and self._request.keeps_alive
+        self._response = ResponseFraming(self._request, status, headers, keeps_alive=keeps_alive)
 
     async def write_body(self, body: bytes, *, is_last: bool) -> None:
         """Send a part of the response, and wait until the client has taken most of it."""
-        if self._omits_body:
-            body = b""
+        assert self._response is not None, "the response has not been started"
         for start in range(0, len(body) or 1, HTTP_WRITE_BYTES_MAX):
             if start:
                 await give_way()
             end = start + HTTP_WRITE_BYTES_MAX
-            data, self._head = self._head, b""
-            if body:
-                data += self._http.send(h11.Data(data=body[start:end]))
-            if is_last and end >= len(body):
-                data += self._http.send(h11.EndOfMessage())
+            data = self._response.framed(body[start:end], is_last=is_last and end >= len(body))
             self._write(data)
             if not self._writer.transport.get_write_buffer_size():
                 continue
@@ -166,7 +147,7 @@ class Connection:
         writer = self._writer
         if writer.can_write_eof() and not writer.is_closing():
             writer.write_eof()
-        if writer.can_write_eof() or self._http.their_state in {h11.SEND_BODY, h11.ERROR}:
+        if writer.can_write_eof() or self._may_send_more:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(HTTP_LINGER_S):
                     while await self._reader.read(_READ_BYTES):
@@ -176,18 +157,33 @@ class Connection:
         async with asyncio.timeout(HTTP_RESPONSE_TIMEOUT_S):
             await writer.wait_closed()
 
-    def _buffered_body(self) -> tuple[bytes, bool]:
-        parts: list[bytes] = []
-        while self._http.their_state is h11.SEND_BODY and len(parts) < HTTP_CHUNKS_PER_PART_MAX:
-            event = self._http.next_event()
-            if not isinstance(event, h11.Data):
-                break
-            parts.append(event.data)
-        return b"".join(parts), self._http.their_state is h11.SEND_BODY
+    @property
+    def _may_send_more(self) -> bool:
+        """Whether the last response has rejected a request before its end."""
+        return self._parser.has_more_body or (self._request is _UNPARSED and not self.can_respond)
 
-    async def _read(self, bytes_max: int) -> bool:
-        data = await self._reader.read(bytes_max)
-        self._http.receive_data(data)
+    async def _read_rest_of_head(self, may_keep: Callable[[], bool]) -> Head:
+        async with asyncio.timeout(HTTP_REQUEST_TIMEOUT_S):
+            while (head := self._parser.next_head()) is None:
+                if not may_keep():
+                    raise MalformedRequestError("too many requests are incomplete; retry", 503)
+                if not await self._read():
+                    raise MalformedRequestError("the client disconnected before the headers' end")
+        return head
+
+    def _skip_body(self) -> bool:
+        """Discard what has arrived of the body, and return whether that was all of it."""
+        for _ in range(_SKIPPED_PARTS_MAX):
+            try:
+                if not (self._parser.has_more_body and self._parser.next_body_part()):
+                    break
+            except MalformedRequestError:
+                return False
+        return not self._parser.has_more_body
+
+    async def _read(self) -> bool:
+        data = await self._reader.read(_READ_BYTES)
+        self._parser.receive(data)
         return bool(data)
 
     def _write(self, data: bytes) -> None:
@@ -196,16 +192,3 @@ class Connection:
             raise ConnectionResetError("the client has disconnected")
         if data:
             self._writer.write(data)
-
-
-def _in_origin_form(request: h11.Request) -> h11.Request:
-    """Move the host of an absolute target to ``Host`` (RFC 9112, section 3.2.2)."""
-    if (match := _ABSOLUTE_TARGET.fullmatch(request.target)) is None:
-        return request
-    others = [(name, value) for name, value in request.headers if name != b"host"]
-    return h11.Request(
-        method=request.method,
-        target=b"/" + match[2],
-        headers=[(b"host", match[1]), *others],
-        http_version=request.http_version,
-    )

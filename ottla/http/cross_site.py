@@ -16,6 +16,7 @@ the response. A GET that changes state must therefore also pass :meth:`CrossSite
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from functools import lru_cache
 from ipaddress import ip_address
 from typing import Final
 
@@ -27,6 +28,8 @@ CLIENT_ID_HEADER: Final = "Ottla-Client-Id"
 PREFLIGHT_CACHE_S: Final = 600
 """How long a browser may reuse a preflight. Each request is still checked when it arrives."""
 
+_ADDRESS_CHARACTERS_MAX: Final = 64
+_ADDRESSES_REMEMBERED: Final = 64
 _ALWAYS: Final = (
     ("Cache-Control", "no-store"),
     ("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'"),
@@ -118,6 +121,11 @@ def is_known(name: str, names: Collection[str]) -> bool:
     """Return whether a host name is in ``names``, or is one that no other site can control."""
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True
+    return len(name) <= _ADDRESS_CHARACTERS_MAX and _is_address(name)
+
+
+@lru_cache(maxsize=_ADDRESSES_REMEMBERED)
+def _is_address(name: str) -> bool:
     try:
         ip_address(name)
     except ValueError:

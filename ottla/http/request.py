@@ -1,7 +1,8 @@
 """One request to an API: its headers and body, and the means to respond.
 
 A body counts towards the broker's memory for requests as it arrives, and until its request has been
-served. While that memory is used up, the connection is not read.
+served. While that memory is used up, the connection is not read. A body in gzip is decompressed as
+it arrives, and all limits apply to the result.
 """
 
 from __future__ import annotations
@@ -11,13 +12,15 @@ from collections.abc import Callable
 from http import HTTPStatus
 from typing import Final
 
-from ottla.http.asgi import CONNECTION, Message, Receive, Send
 from ottla.http.client import Client
-from ottla.http.connection import HTTP_REQUEST_TIMEOUT_S
+from ottla.http.connection import HTTP_REQUEST_TIMEOUT_S, Connection
+from ottla.http.content_coding import Inflater, is_gzip
 from ottla.http.errors import JSON, Headers, HttpRequestError
+from ottla.http.parsing import Head
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import KIB, MEMORY_WAIT_MAX_MS
 from ottla.runtime.request_memory import RequestMemory
+from ottla.runtime.scheduler import Work, give_way
 from ottla.runtime.waiting import wait_for_event
 
 BODY_BYTES_PER_S_MIN: Final = 64 * KIB
@@ -37,19 +40,14 @@ BodyCheck = Callable[[bytearray, int], None]
 class Request:
     """Header names are in lower case, and the values of a repeated header are joined."""
 
-    def __init__(
-        self, scope: Message, receive: Receive, send: Send, *, memory: RequestMemory
-    ) -> None:
-        self.method: Final[str] = scope["method"]
-        self.raw_path: Final[bytes] = scope["raw_path"]
-        self.raw_query: Final[bytes] = scope["query_string"]
-        self.client: Final[Client] = scope["extensions"][CONNECTION]["client"]
-        self.abort: Final[Callable[[], None]] = scope["extensions"][CONNECTION]["abort"]
-        """Disconnects the client."""
-        self.logged_in: Final[Callable[[], None]] = scope["extensions"][CONNECTION]["logged_in"]
-        """To be called when the client is admitted."""
+    def __init__(self, connection: Connection, head: Head, *, memory: RequestMemory) -> None:
+        path, _, query = head.target.partition(b"?")
+        self.method: Final = head.method.decode("ascii")
+        self.raw_path: Final = path
+        self.raw_query: Final = query
+        self.client: Final[Client] = connection.client
         self.headers: Final[dict[str, str]] = {}
-        for raw_name, raw_value in scope["headers"]:
+        for raw_name, raw_value in head.headers:
             name, value = raw_name.decode("ascii"), raw_value.decode("latin-1")
             self.headers[name] = f"{self.headers[name]},{value}" if name in self.headers else value
         self.response_headers: Headers = ()
@@ -57,8 +55,10 @@ class Request:
         self.has_responded = False
         self.is_writing = False
         """Whether a part of the stream is incomplete, so that no other may follow it."""
-        self._receive = receive
-        self._send = send
+        self._connection = connection
+        self._body_bytes = head.body_bytes
+        self._patience_s = HTTP_REQUEST_TIMEOUT_S
+        """How much longer the body may stall."""
         self._granted = asyncio.Event()
         self._claim = memory.claim(self._granted.set)
 
@@ -70,39 +70,41 @@ class Request:
     @property
     def has_small_body(self) -> bool:
         """Whether the body is known to cost almost nothing."""
-        is_announced = "transfer-encoding" not in self.headers
-        return is_announced and int(self.headers.get("content-length", 0)) <= SMALL_BODY_BYTES
+        is_announced = self._body_bytes is not None and "content-encoding" not in self.headers
+        return is_announced and (self._body_bytes or 0) <= SMALL_BODY_BYTES
+
+    def logged_in(self) -> None:
+        """Note that the client has been admitted."""
+        self._connection.has_logged_in = True
+
+    def abort(self) -> None:
+        """Disconnect the client."""
+        self._connection.abort()
 
     async def read_body(self, bytes_max: int, check: BodyCheck | None = None) -> bytes:
         """Return the whole body. Raises :exc:`OttlaError` if it is too large, late or malformed."""
-        if (encoding := self.headers.get("content-encoding", "identity")) != "identity":
-            raise HttpRequestError(
-                415, f"content encoding {encoding!r} is not supported; send the body uncompressed"
-            )
-        announced_bytes = int(self.headers.get("content-length", 0))
-        _check_size(announced_bytes, bytes_max)
-        loop = asyncio.get_running_loop()
-        body, has_more, remaining_s = bytearray(), True, HTTP_REQUEST_TIMEOUT_S
+        encoding = self.headers.get("content-encoding")
+        inflater = Inflater() if encoding and is_gzip(encoding) else None
+        _check_size(self._body_bytes or 0, bytes_max)
+        announced_bytes = 0 if inflater else self._body_bytes or 0
+        body, has_more, received_bytes = bytearray(), True, 0
+        if check is not None:
+            check(body, announced_bytes)
         while has_more:
-            if check is not None:
-                check(body, max(announced_bytes, len(body)))
-            started_s = loop.time()
-            try:
-                async with asyncio.timeout(remaining_s):
-                    message = await self._receive()
-            except TimeoutError:
-                raise HttpRequestError(
-                    408, f"the request body stalled after {len(body)} bytes; send it again"
-                ) from None
-            data, has_more = message["body"], message["more_body"]
-            remaining_s += len(data) / BODY_BYTES_PER_S_MIN - (loop.time() - started_s)
-            remaining_s = min(remaining_s, HTTP_REQUEST_TIMEOUT_S)
-            _check_size(len(body) + len(data), bytes_max)
-            if len(body) + len(data) <= SMALL_BODY_BYTES:
-                self._claim.add(_BODY_COPIES * len(data))
-            elif data:
-                await self._reserve(_BODY_COPIES * len(data))
-            body += data
+            data, has_more = await self._receive(received_bytes)
+            received_bytes += len(data)
+            _check_size(received_bytes, bytes_max)
+            for part in inflater.inflate(data, is_last=not has_more) if inflater else (data,):
+                _check_size(len(body) + len(part), bytes_max)
+                if len(body) + len(part) <= SMALL_BODY_BYTES:
+                    self._claim.add(_BODY_COPIES * len(part))
+                elif part:
+                    await self._reserve(_BODY_COPIES * len(part))
+                body += part
+                if check is not None:
+                    check(body, max(announced_bytes, len(body)))
+                if inflater:
+                    await give_way(Work.WRITE)
         self._claim.received()
         return bytes(body)
 
@@ -120,8 +122,7 @@ class Request:
 
     async def wait_disconnected(self) -> None:
         """Wait until the client is gone; the body must have been read."""
-        message = await self._receive()
-        assert message["type"] == "http.disconnect", "the body was not read"
+        await self._connection.wait_disconnected()
 
     async def respond(
         self, status: int, body: bytes = b"", headers: Headers = (), *, content_type: str = JSON
@@ -129,26 +130,35 @@ class Request:
         """Send a whole response."""
         if body or status == HTTPStatus.OK:
             headers = (("Content-Type", content_type), ("Content-Length", str(len(body))), *headers)
-        await self._start(status, headers)
-        await self._send({"type": "http.response.body", "body": body})
+        self._start(status, headers)
+        await self._connection.write_body(body, is_last=True)
 
     async def start_stream(self, headers: Headers) -> None:
         """Begin a successful response, whose head is sent with the first :meth:`write`."""
-        await self._start(200, headers)
+        self._start(200, headers)
 
     async def write(self, data: bytes, *, is_last: bool = False) -> None:
         """Send a part of a stream; waits while the client does not read."""
         self.is_writing = True
-        await self._send({"type": "http.response.body", "body": data, "more_body": not is_last})
+        await self._connection.write_body(data, is_last=is_last)
         self.is_writing = False
 
-    async def _start(self, status: int, headers: Headers) -> None:
+    def _start(self, status: int, headers: Headers) -> None:
         self.has_responded = True
-        encoded = [
-            (name.encode(), value.encode("latin-1"))
-            for name, value in (*headers, *self.response_headers)
-        ]
-        await self._send({"type": "http.response.start", "status": status, "headers": encoded})
+        self._connection.start_response(status, (*headers, *self.response_headers))
+
+    async def _receive(self, received_bytes: int) -> tuple[bytes, bool]:
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        try:
+            data, has_more = await self._connection.read_body(started_s + self._patience_s)
+        except TimeoutError:
+            raise HttpRequestError(
+                408, f"the request body stalled after {received_bytes} bytes; send it again"
+            ) from None
+        gained_s = len(data) / BODY_BYTES_PER_S_MIN - (loop.time() - started_s)
+        self._patience_s = min(self._patience_s + gained_s, HTTP_REQUEST_TIMEOUT_S)
+        return data, has_more
 
     async def _reserve(self, size_bytes: int) -> None:
         self._granted.clear()

@@ -26,24 +26,24 @@ import asyncio
 import json
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from functools import cache, partial
 from typing import Final, NamedTuple
 
-import h11
-
-from ottla.http.asgi import Application, Exchange, created_in_thread
+from ottla.http.asgi import PAGE_FAILED, Application, Exchange, created_in_thread
 from ottla.http.capacity import Connections, Pool
 from ottla.http.client import Client
 from ottla.http.connection import HTTP_REQUEST_TIMEOUT_S, Connection
 from ottla.http.errors import JSON, LOGIN, HttpRequestError, body_of, headers_of, status_of
 from ottla.http.negotiation import metrics_content_type
+from ottla.http.parsing import Head, MalformedRequestError
 from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import AuthenticationError, BrokerNotAvailableError, OttlaError
 from ottla.model.limits import KIB
 from ottla.model.load import NOT_LOGGED_IN
 from ottla.runtime.accepting import Acceptor, first_byte
+from ottla.runtime.logging import emit
 from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.runtime.scheduler import Work, scheduled, turn, work_for
 from ottla.security.handshake import accept_tls
@@ -74,6 +74,9 @@ Admit = Callable[[Client, str], Awaitable[bool]]
 
 Raises :exc:`OttlaError` if it may not read them at all.
 """
+
+Handler = Callable[[Connection, Head], Awaitable[None]]
+"""An API. It reads the body itself, after it has authenticated the client."""
 
 _TLS_HANDSHAKE: Final = b"\x16"
 _CLOSING_MAX: Final = 16
@@ -116,7 +119,7 @@ class HttpServer:
         strictly_synced: Probe | None = None,
         restriction: Probe = lambda: None,
         pages: Callable[[], Application] | None = None,
-        apis: Mapping[bytes, Callable[[], Application]] | None = None,
+        apis: Mapping[bytes, Callable[[], Handler]] | None = None,
         api_requests_max: int = HTTP_REQUESTS_MAX,
         api_error: Callable[[OttlaError], Response] = _json,
         tls: Callable[[], ssl.SSLContext] | None = None,
@@ -196,7 +199,7 @@ class HttpServer:
             while request := await scheduled(
                 connection.read_request(idle_s, may_keep), Work.REQUEST
             ):
-                path = request.target.partition(b"?")[0]
+                path = request.path
                 api = next((api for at, api in self._apis.items() if path.startswith(at)), None)
                 if api is None:
                     await self._serve_other(connection, request, path)
@@ -209,10 +212,11 @@ class HttpServer:
                 elif not may_keep():
                     return
                 idle_s = HTTP_REQUEST_TIMEOUT_S if api is None else HTTP_API_IDLE_S
-                await turn(Work.REQUEST)  # pipelined requests must not hold the event loop
-        except h11.RemoteProtocolError as error:
-            problem = f"Malformed HTTP request: {error}."
-            await _send(connection, _sentence(error.error_status_hint, problem))
+                if connection.has_begun_request:
+                    await turn(Work.REQUEST)  # pipelined requests must not hold the event loop
+        except MalformedRequestError as error:
+            problem = f"Malformed HTTP request: {error.reason}."
+            await _send(connection, _sentence(error.http_status, problem))
         except TimeoutError:
             if connection.has_begun_request:
                 late = f"No complete request arrived within {HTTP_REQUEST_TIMEOUT_S:g} seconds."
@@ -228,13 +232,13 @@ class HttpServer:
         return self._connections.busy(close, pool)
 
     async def _serve_api(
-        self, connection: Connection, request: h11.Request, api: Callable[[], Application]
+        self, connection: Connection, request: Head, api: Callable[[], Handler]
     ) -> None:
         error: OttlaError
         if self._lacks_tls(connection.client):
             error = HttpRequestError(403, "this port requires TLS (http.tls.required); use https")
         elif self._api_requests.is_full:
-            if _header(request, b"last-event-id"):
+            if request.header(b"last-event-id"):
                 connection.abort()  # an EventSource reconnects after this, but not after a 503
             error = BrokerNotAvailableError(
                 f"the broker has reached its limit of {self._api_requests.requests_max} concurrent "
@@ -242,12 +246,12 @@ class HttpServer:
             )
         else:
             with self._busy(self._api_requests):
-                if await Exchange(connection, request, None).run(api):
+                if await _has_succeeded(request, _call(api, connection, request)):
                     return
             error = OttlaError("internal error in the broker; search its log for http.page_failed")
         await _send(connection, self._api_error(error))
 
-    async def _serve_other(self, connection: Connection, request: h11.Request, path: bytes) -> None:
+    async def _serve_other(self, connection: Connection, request: Head, path: bytes) -> None:
         is_scrape = path in {_METRICS, _TARGETS}
         pool = self._metrics_requests if is_scrape else self._page_requests
         if (probe := self._probes.get(request.target) or self._probes.get(path)) is not None:
@@ -278,33 +282,35 @@ class HttpServer:
         else:
             with self._busy(pool):
                 body = await _read_body(connection, body_max=HTTP_BODY_BYTES_MAX)
-                if await Exchange(connection, request, body).run(self._pages):
+                if await _has_succeeded(
+                    request, Exchange(connection, request, body).run(self._pages)
+                ):
                     return
             response = _sentence(500, "This page failed; the broker's log says why.")
         await _send(connection, response)
 
-    async def _scrape_in_turns(self, request: h11.Request, client: Client) -> Response:
+    async def _scrape_in_turns(self, request: Head, client: Client) -> Response:
         if (refusal := _wrong_method(request)) is not None:
             return refusal
         return await scheduled(self._scrape(request, client), Work.BULK)
 
-    async def _scrape(self, request: h11.Request, client: Client) -> Response:
+    async def _scrape(self, request: Head, client: Client) -> Response:
         if self._metrics_need_login and not client.is_private:
             return _sentence(
                 403,
                 "/metrics needs a login, which would be sent in plaintext; use https, for which "
                 "the broker needs ssl.certificate.location.",
             )
-        admit, authorization = self._admit_to_metrics, _header(request, b"authorization")
+        admit, authorization = self._admit_to_metrics, request.header(b"authorization")
         try:
             with_names = admit is not None and await admit(client, authorization)
         except OttlaError as error:
             return _rejected_login(error)
-        if request.target.partition(b"?")[0] == _TARGETS:
+        if request.path == _TARGETS:
             return Response(200, self._targets, "application/json")
         self._metrics.is_ready.set(self._probes[b"/readyz"]() is None)
         page = await self._metrics.render(with_names=with_names)
-        content_type = metrics_content_type(_header(request, b"accept"))
+        content_type = metrics_content_type(request.header(b"accept"))
         return Response(200, page, content_type, (("Vary", "Accept"),))
 
     def _lacks_tls(self, client: Client) -> bool:
@@ -323,11 +329,29 @@ def _has_sent_much(accepted: socket.socket) -> bool:
     return len(accepted.recv(_BUFFERED_BYTES + 1, socket.MSG_PEEK)) > _BUFFERED_BYTES
 
 
-def _header(request: h11.Request, name: bytes) -> str:
-    return b",".join(value for key, value in request.headers if key == name).decode("latin-1")
+async def _call(api: Callable[[], Handler], connection: Connection, request: Head) -> None:
+    await api()(connection, request)
 
 
-def _wrong_method(request: h11.Request) -> Response | None:
+async def _has_succeeded(request: Head, responding: Coroutine[object, object, None]) -> bool:
+    """Respond in a task, so that no login outlasts its request. A failure is logged."""
+    task, serving = asyncio.create_task(responding), asyncio.current_task()
+    assert serving is not None
+    try:
+        await task
+    except (ConnectionError, TimeoutError, ssl.SSLError, asyncio.CancelledError):
+        pass  # a client that disconnects is not a failure
+    except Exception as error:  # noqa: BLE001 -- a bug in one request must not stop the broker
+        emit(PAGE_FAILED, path=request.path.decode("ascii"), error=error)
+        return False
+    finally:
+        del task  # It has the error, whose traceback has this frame: a cycle.
+        if serving.cancelling():
+            raise asyncio.CancelledError
+    return True
+
+
+def _wrong_method(request: Head) -> Response | None:
     if request.method in _METHODS:
         return None
     return _sentence(405, "Only GET and HEAD are allowed.", ("Allow", "GET, HEAD"))
@@ -341,7 +365,7 @@ async def _read_body(connection: Connection, *, body_max: int) -> bytes:
             body += data
             if len(body) > body_max:
                 what = f"more than {body_max} bytes" if body_max else "a body"
-                raise h11.RemoteProtocolError(f"the request unexpectedly has {what}", 413)
+                raise MalformedRequestError(f"the request unexpectedly has {what}", 413)
     return bytes(body)
 
 
@@ -355,7 +379,5 @@ async def _send(connection: Connection, response: Response) -> None:
         ("Cache-Control", "no-store"),
         *response.headers,
     )
-    connection.start_response(
-        response.status, [(name.encode(), value.encode()) for name, value in headers]
-    )
+    connection.start_response(response.status, headers)
     await connection.write_body(response.body, is_last=True)

@@ -44,7 +44,7 @@ _ERRORS: Final = {
     "409": "The request conflicts with an earlier one, the group, or the topic's settings.",
     "412": "`If-Match` or `If-None-Match` failed, and nothing was written.",
     "413": "The body or a record is too large.",
-    "415": "The content type or encoding is not accepted.",
+    "415": "The content type is not accepted, or the content encoding is not gzip.",
     "416": "The offset is not in the partition, for example after retention removed it.",
     "429": "A limit is reached. Retry after `Retry-After` seconds.",
     "503": "The broker or the partition is unavailable. Retry, also at another broker.",

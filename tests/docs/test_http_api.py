@@ -15,6 +15,7 @@ PAGE = Path(__file__).resolve().parents[2] / "docs" / "http-api.md"
 EXPECTED = [
     r'"offset":0.*\n.*"value":\{"id": 1\}',
     r'(\{"records":\[\{"partition".*\n){3}',
+    r'"offset":3.*"offset":4',
     r'"offset":3',
     r'\A\{"records":\[[^\]]*"value":\{"id": 2\}',
     r'(?s)event: subscribed\n.*\nid: \S+\ndata: [^\n]*"value":\{"id": 4\}',

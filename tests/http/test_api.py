@@ -1,12 +1,15 @@
 """An API gets whole, bounded bodies from admitted clients, and never locks out the probes."""
 
 import asyncio
+import gzip
+import random
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
 from ottla.cluster.api.gate import Gate
 from ottla.http.api import Api, Route
+from ottla.http.content_coding import INFLATED_STEP_BYTES
 from ottla.http.cross_site import CrossSiteGuard
 from ottla.http.server import HTTP_IDLE_CONNECTIONS_MIN, HTTP_REQUESTS_MAX, HttpServer
 from ottla.metrics.registry import BrokerMetrics
@@ -145,8 +148,62 @@ async def test_large_body_waits_for_memory_and_a_small_one_does_not(port):
     await until(lambda: port.memory.used_bytes == 0)
 
 
-async def test_compressed_body_is_rejected_and_not_stored_as_it_is(port):
-    assert (await echo(port, b"x", content_encoding="gzip")).status == 415
+@pytest.mark.parametrize("encoding", ["br", "deflate", "zstd", "gzip, gzip"])
+async def test_body_in_an_unknown_encoding_is_rejected_and_not_stored_as_it_is(port, encoding):
+    reply = await echo(port, gzip.compress(b"x"), content_encoding=encoding)
+    assert (reply.status, reply.headers["accept-encoding"]) == (415, "gzip")
+
+
+@pytest.mark.parametrize("framing", [{}, {"transfer_encoding": "chunked"}])
+@pytest.mark.parametrize("encoding", ["gzip", "X-Gzip", "identity, gzip"])
+async def test_all_members_of_a_gzip_body_are_decompressed(port, framing, encoding):
+    members = [b"a", b"", bytes(2 * INFLATED_STEP_BYTES), random.Random(0).randbytes(200_000)]
+    body = b"".join(map(gzip.compress, members))
+    reply = await echo(port, body, content_encoding=encoding, **framing)
+    assert reply.body == b"a" + b"".join(members)
+
+
+async def test_damaged_gzip_body_is_rejected(port):
+    whole = gzip.compress(b"some text")
+    truncated = [whole[:end] for end in range(len(whole))]
+    wrong_checksum = whole[:-8] + bytes(4) + whole[-4:]
+    for body in (*truncated, wrong_checksum, whole + whole[:-1], whole + b"more", b"some text"):
+        reply = await echo(port, body, content_encoding="gzip")
+        assert (reply.status, "gzip" in reply.problem) == (400, True), body
+
+
+@pytest.mark.parametrize(("extra_bytes", "status"), [(0, 200), (1, 413)])
+async def test_limit_applies_to_the_decompressed_body(port, extra_bytes, status):
+    body = gzip.compress(bytes(BODY_BYTES_MAX + extra_bytes))
+    assert (await echo(port, body, content_encoding="gzip")).status == status
+
+
+async def test_decompression_stops_at_the_limit(port):
+    damaged_at_its_end = gzip.compress(bytes(BODY_BYTES_MAX + 2 * INFLATED_STEP_BYTES))[:-8]
+    reply = await echo(port, damaged_at_its_end + bytes(8), content_encoding="gzip")
+    assert (reply.status, port.memory.used_bytes) == (413, 0)
+
+
+async def test_limit_also_applies_to_compressed_bytes_without_content(port):
+    endless_name = b"\x1f\x8b\x08\x08" + b"x" * BODY_BYTES_MAX
+    reply = await echo(port, endless_name, content_encoding="gzip", transfer_encoding="chunked")
+    assert reply.status == 413
+
+
+async def test_decompressed_bytes_count_as_memory(port):
+    async with connected(port.number) as client:
+        start = gzip.compress(bytes(200_000))
+        client.writer.write(head("Content-Encoding: gzip", "Content-Length: 9999") + start)
+        await until(lambda: port.memory.used_bytes == 600_000)
+
+
+async def test_request_that_offers_an_upgrade_keeps_its_body_and_its_connection(port):
+    async with connected(port.number) as client:
+        for body in (b"first", b"second"):
+            reply = await client.request(
+                "POST", "/v1/echo/a", body, connection="Upgrade", upgrade="h2c"
+            )
+            assert reply.body == b"a" + body
 
 
 @pytest.mark.parametrize(

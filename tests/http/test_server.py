@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from ottla.http.connection import HTTP_REQUEST_BYTES_MAX
+from ottla.http.parsing import HTTP_REQUEST_BYTES_MAX
 from ottla.http.server import HttpServer
 from ottla.metrics.registry import BrokerMetrics
 from ottla.security.certificates import Authority
