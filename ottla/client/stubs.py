@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from ottla.v1.backups_pb2_grpc import BackupsAsyncStub
     from ottla.v1.cluster_pb2_grpc import ClusterAsyncStub
     from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
+    from ottla.v1.erasures_pb2_grpc import ErasuresAsyncStub
     from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
     from ottla.v1.keys_pb2_grpc import KeysAsyncStub
     from ottla.v1.log_pb2_grpc import LogAsyncStub
@@ -70,6 +71,7 @@ class BrokerConnection:
         self.access = cast("AccessControlAsyncStub", _Stub(channel, "access"))
         self.archives = cast("ArchivesAsyncStub", _Stub(channel, "archives"))
         self.backups = cast("BackupsAsyncStub", _Stub(channel, "backups"))
+        self.erasures = cast("ErasuresAsyncStub", _Stub(channel, "erasures"))
         self.fetch_serialized: grpc.aio.UnaryUnaryMultiCallable[FetchRequest, bytes] = (
             channel.unary_unary(
                 "/ottla.v1.Log/Fetch", request_serializer=FetchRequest.SerializeToString

@@ -60,6 +60,7 @@ BETWEEN_BROKERS = {
     "Disks.MeasureDisk",
     "Holdings.ListHoldings",
     "Lags.MeasureLags",
+    "LogEnds.GetLogEnds",
     "Probes.GetStanding",
     "Probes.ProbeLink",
     "Quorum.Link",
@@ -331,6 +332,9 @@ GRPC_ROWS = [
     row("Archives.CheckArchive", "alter cluster and delete topic", "giving up",
         topic=TOPIC, repairs=True, give_up={"end_offset": 1}),
     row("Archives.ReadReplica", "alter cluster and read topic", topic=TOPIC),
+
+    row("Erasures.Erase", "delete topic", erasure_id="-", topics=[TOPIC], until_ms=1),
+    row("Erasures.DescribeErasures", NO_RIGHT),
 
     row("Backups.SettleTransactions", "alter cluster"),
     row("Backups.ExportMetadata", "alter cluster"),

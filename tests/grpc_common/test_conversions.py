@@ -10,15 +10,17 @@ import pytest
 
 import ottla
 from ottla.client.admin import access, groups, transactions, values
+from ottla.cluster.api.erasures import PartitionId
 from ottla.cluster.api.transactions import TransactionListing
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
 from ottla.cluster.serving.subscribe import calls
 from ottla.controller import requests
 from ottla.coordinator.requests import GroupListing
 from ottla.grpc_common.mapping import conversion_of
-from ottla.model import administration, moves
+from ottla.model import administration, erasure_requests, moves
 from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
+from ottla.model.erasures import PartitionReach
 from ottla.model.image import QuotaEntity
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.server_plan import ServerPlan
@@ -29,7 +31,9 @@ from ottla.v1 import (
     cluster_pb2,
     configs_pb2,
     controller_pb2,
+    erasures_pb2,
     groups_pb2,
+    log_ends_pb2,
     topics_pb2,
     transactions_pb2,
     types_pb2,
@@ -51,6 +55,10 @@ MESSAGES_OF_VALUES = {
     administration.QuorumDescription: cluster_pb2.DescribeQuorumResponse,
     administration.QuorumNode: cluster_pb2.DescribeQuorumResponse.Node,
     administration.RecentChange: cluster_pb2.ListRecentChangesResponse.Change,
+    PartitionId: log_ends_pb2.GetLogEndsResponse.End,
+    PartitionReach: log_ends_pb2.GetLogEndsResponse.End,
+    erasure_requests.ErasurePage: erasures_pb2.DescribeErasuresResponse,
+    erasure_requests.ErasureRequest: erasures_pb2.EraseRequest,
     groups.GroupDescription: groups_pb2.DescribeGroupResponse,
     groups.GroupListing: groups_pb2.ListGroupsResponse.Group,
     groups.GroupMemberDescription: groups_pb2.DescribeGroupResponse.Member,

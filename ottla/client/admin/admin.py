@@ -22,6 +22,7 @@ from types import TracebackType
 from typing import Self, Unpack
 
 from ottla.client.admin.access import AccessAdmin
+from ottla.client.admin.erasures import ErasureAdmin
 from ottla.client.admin.jobs import JobAdmin
 from ottla.client.admin.moves import MovesAdmin
 from ottla.client.admin.queues import QueueAdmin
@@ -38,7 +39,9 @@ from ottla.client.settings import (
 )
 
 
-class Admin(VoterAdmin, MovesAdmin, QueueAdmin, JobAdmin, TransactionAdmin, AccessAdmin):
+class Admin(
+    VoterAdmin, MovesAdmin, QueueAdmin, JobAdmin, TransactionAdmin, AccessAdmin, ErasureAdmin
+):
     """Administers a cluster; :mod:`ottla.client.admin.admin` describes the errors.
 
     Args:

@@ -37,6 +37,7 @@ from ottla.model.administration import (
     QuorumDescription,
     RecentChange,
 )
+from ottla.model.erasure_requests import ErasureStatus, OffsetRange
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.model.moves import MoveGoal, MovesDescription
@@ -267,6 +268,13 @@ class AdminMethods(BlockingClient):
         """
         return self._call(self._admin.describe_configs, resources, keys=keys)
 
+    def describe_erasures(self, erasure_ids: Iterable[str] = ()) -> list[ErasureStatus]:
+        """Return these erasures, or all, oldest first, with what in the cluster still holds them.
+
+        Errors: ResourceNotFoundError, TopicAuthorizationError.
+        """
+        return self._call(self._admin.describe_erasures, erasure_ids)
+
     def describe_group(self, group_id: str) -> GroupDescription:
         """Return a group with its members; raises GroupIdNotFoundError."""
         return self._call(self._admin.describe_group, group_id)
@@ -320,6 +328,35 @@ class AdminMethods(BlockingClient):
         PreferredLeaderNotAvailableError, EligibleLeadersNotAvailableError.
         """
         return self._call(self._admin.elect_leaders, partitions, unclean=unclean, leader=leader)
+
+    def erase(
+        self,
+        topics: Iterable[str],
+        *,
+        keys: Iterable[bytes | str] | None = None,
+        offsets: Iterable[OffsetRange] | None = None,
+        from_ms: int | None = None,
+        until_ms: int | None = None,
+        erasure_id: str | None = None,
+    ) -> str:
+        """Start to erase the records that were written until now and meet all given conditions.
+
+        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. ``until_ms`` is
+        exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call that repeats an
+        ``erasure_id`` erases nothing new.
+
+        Errors: InvalidRequestError, PolicyViolationError for a protected topic,
+        TopicAuthorizationError, UnknownTopicOrPartitionError, OffsetOutOfRangeError.
+        """
+        return self._call(
+            self._admin.erase,
+            topics,
+            keys=keys,
+            offsets=offsets,
+            from_ms=from_ms,
+            until_ms=until_ms,
+            erasure_id=erasure_id,
+        )
 
     def group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None

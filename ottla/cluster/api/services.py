@@ -35,6 +35,7 @@ from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.archives import ArchivesService
 from ottla.cluster.api.backups import BackupsService
+from ottla.cluster.api.erasures import ErasuresService
 from ottla.cluster.api.jobs import JobsService
 from ottla.cluster.api.keys import KeysService
 from ottla.cluster.api.lists import Listed
@@ -719,6 +720,7 @@ class Services(Struct, frozen=True, kw_only=True):
     access: AccessService
     archives: ArchivesService | None = None
     backups: BackupsService | None = None
+    erasures: ErasuresService | None = None
     jobs: JobsService | None = None
     subscribe: SubscribeService | None = None
     keys: KeysService | None = None

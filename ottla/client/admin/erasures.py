@@ -1,0 +1,89 @@
+"""Starts erasures, and asks what still holds their records."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable
+
+from ottla.client.admin.session import SessionOwner, session_of
+from ottla.grpc_common.mapping import message_of, value_of
+from ottla.model.erasure_requests import ErasurePage, ErasureRequest, ErasureStatus, OffsetRange
+from ottla.v1 import erasures_pb2
+
+
+class ErasureAdmin(SessionOwner):
+    """The methods of :class:`ottla.client.Admin` for erasures."""
+
+    async def erase(
+        self,
+        topics: Iterable[str],
+        *,
+        keys: Iterable[bytes | str] | None = None,
+        offsets: Iterable[OffsetRange] | None = None,
+        from_ms: int | None = None,
+        until_ms: int | None = None,
+        erasure_id: str | None = None,
+    ) -> str:
+        """Start to erase the records that were written until now and meet all given conditions.
+
+        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. ``until_ms`` is
+        exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call that repeats an
+        ``erasure_id`` erases nothing new.
+
+        Errors: InvalidRequestError, PolicyViolationError for a protected topic,
+        TopicAuthorizationError, UnknownTopicOrPartitionError, OffsetOutOfRangeError.
+        """
+        _check_is_list(topics=topics, keys=keys)
+        request = ErasureRequest(
+            erasure_id=new_erasure_id() if erasure_id is None else erasure_id,
+            topics=tuple(topics),
+            keys=None if keys is None else tuple(map(_key_bytes, keys)),
+            offsets=None if offsets is None else tuple(offsets),
+            from_ms=from_ms,
+            until_ms=until_ms,
+        )
+        await start_erasure(self, request)
+        return request.erasure_id
+
+    async def describe_erasures(self, erasure_ids: Iterable[str] = ()) -> list[ErasureStatus]:
+        """Return these erasures, or all, oldest first, with what in the cluster still holds them.
+
+        Errors: ResourceNotFoundError, TopicAuthorizationError.
+        """
+        _check_is_list(erasure_ids=erasure_ids)
+        request = erasures_pb2.DescribeErasuresRequest(erasure_ids=erasure_ids)
+        statuses: list[ErasureStatus] = []
+        while True:
+            response = await self._usable().call_any(
+                lambda broker: broker.erasures.DescribeErasures, request
+            )
+            page = value_of(ErasurePage, response)
+            statuses += page.erasures
+            if not page.has_more:
+                return statuses
+            request.after_id = statuses[-1].erasure_id
+
+
+def new_erasure_id() -> str:
+    """Return an id that no erasure has."""
+    return f"erasure-{secrets.token_hex(6)}"
+
+
+async def start_erasure(admin: SessionOwner, request: ErasureRequest) -> None:
+    """Send a request, which may include what a preview has found."""
+    request.check()
+    message = message_of(erasures_pb2.EraseRequest, request)
+    await session_of(admin).call_any(lambda broker: broker.erasures.Erase, message)
+
+
+def _check_is_list(**arguments: object) -> None:
+    """A string would be taken for a list of its characters, and erase other records."""
+    for name, value in arguments.items():
+        if isinstance(value, str | bytes | bytearray):
+            raise TypeError(f"{name} is a single {type(value).__name__}; specify a list")
+
+
+def _key_bytes(key: object) -> bytes:
+    if not isinstance(key, str | bytes):
+        raise TypeError(f"a key is {type(key).__name__}; specify it as the records store it")
+    return key.encode() if isinstance(key, str) else key

@@ -1,0 +1,33 @@
+"""What ``ottla erase`` needs from a broker; see ``proto/ottla/v1/erasures.proto``."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from typing import NamedTuple, Protocol, TypeAlias
+
+from ottla.model.erasure_requests import ErasurePage, ErasureRequest
+from ottla.model.erasures import PartitionReach
+from ottla.model.ids import BrokerId, TopicId
+
+
+class PartitionId(NamedTuple):
+    """A partition, which a new topic of the same name does not have."""
+
+    topic_id: TopicId
+    partition: int
+
+
+LogEnds: TypeAlias = Mapping[PartitionId, PartitionReach]
+
+AskLogEnds: TypeAlias = Callable[[BrokerId, Sequence[PartitionId]], Awaitable[LogEnds]]
+"""Returns the whole logs of the partitions that a broker leads; none if it does not respond."""
+
+
+class ErasuresService(Protocol):
+    """Starts erasures, and reports on them. Any broker serves it."""
+
+    async def erase(self, request: ErasureRequest) -> None:
+        """Return when the erasure is in the metadata. Repeating a request changes nothing."""
+
+    async def describe(self, ids: Collection[str] = (), after_id: str = "") -> ErasurePage:
+        """Return those with these ids, or all that the caller may describe, after ``after_id``."""

@@ -1,0 +1,47 @@
+"""``ottla.v1.Erasures``: starts erasures, and reports on them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import grpc
+
+from ottla.cluster.api.erasures import ErasuresService
+from ottla.grpc_api.calls import Calls
+from ottla.grpc_common.mapping import message_of, value_of
+from ottla.model.erasure_requests import ErasureRequest
+from ottla.model.errors import InvalidRequestError
+from ottla.v1 import erasures_pb2, erasures_pb2_grpc
+
+if TYPE_CHECKING:
+    from ottla.grpc_common.errors import Context
+
+
+class ErasuresServicer(erasures_pb2_grpc.ErasuresServicer):
+    """Translates; see ``proto/ottla/v1/erasures.proto`` for what each method means."""
+
+    def __init__(self, erasures: ErasuresService, calls: Calls) -> None:
+        self._erasures = erasures
+        self._calls = calls
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Have ``server`` serve it."""
+        erasures_pb2_grpc.add_ErasuresServicer_to_server(self, server)
+
+    async def Erase(
+        self, request: erasures_pb2.EraseRequest, context: Context
+    ) -> erasures_pb2.EraseResponse:
+        async with self._calls.call("Erase", context):
+            try:
+                erasure = value_of(ErasureRequest, request)
+            except ValueError:
+                raise InvalidRequestError("specify each of topic_ids as 16 bytes") from None
+            await self._erasures.erase(erasure)
+            return erasures_pb2.EraseResponse()
+
+    async def DescribeErasures(
+        self, request: erasures_pb2.DescribeErasuresRequest, context: Context
+    ) -> erasures_pb2.DescribeErasuresResponse:
+        async with self._calls.call("DescribeErasures", context):
+            page = await self._erasures.describe(request.erasure_ids, request.after_id)
+            return message_of(erasures_pb2.DescribeErasuresResponse, page)

@@ -1,0 +1,139 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class ErasedOffsets(_message.Message):
+    __slots__ = ("partition", "start_offset", "end_offset")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    start_offset: int
+    end_offset: int
+    def __init__(self, partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+
+class ErasureReaders(_message.Message):
+    __slots__ = ("groups",)
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    groups: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, groups: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class EraseRequest(_message.Message):
+    __slots__ = ("erasure_id", "topics", "keys", "offsets", "from_ms", "until_ms", "topic_ids", "records", "readers")
+    class Keys(_message.Message):
+        __slots__ = ("keys",)
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        def __init__(self, keys: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    class Offsets(_message.Message):
+        __slots__ = ("ranges",)
+        RANGES_FIELD_NUMBER: _ClassVar[int]
+        ranges: _containers.RepeatedCompositeFieldContainer[ErasedOffsets]
+        def __init__(self, ranges: _Optional[_Iterable[_Union[ErasedOffsets, _Mapping]]] = ...) -> None: ...
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_IDS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    READERS_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    keys: EraseRequest.Keys
+    offsets: EraseRequest.Offsets
+    from_ms: int
+    until_ms: int
+    topic_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    records: int
+    readers: ErasureReaders
+    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., keys: _Optional[_Union[EraseRequest.Keys, _Mapping]] = ..., offsets: _Optional[_Union[EraseRequest.Offsets, _Mapping]] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., topic_ids: _Optional[_Iterable[bytes]] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ...) -> None: ...
+
+class EraseResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DescribeErasuresRequest(_message.Message):
+    __slots__ = ("erasure_ids", "after_id")
+    ERASURE_IDS_FIELD_NUMBER: _ClassVar[int]
+    AFTER_ID_FIELD_NUMBER: _ClassVar[int]
+    erasure_ids: _containers.RepeatedScalarFieldContainer[str]
+    after_id: str
+    def __init__(self, erasure_ids: _Optional[_Iterable[str]] = ..., after_id: _Optional[str] = ...) -> None: ...
+
+class ErasureHolder(_message.Message):
+    __slots__ = ("kind", "broker_id", "topic", "partition", "reason")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        KIND_UNSPECIFIED: _ClassVar[ErasureHolder.Kind]
+        KIND_UNAVAILABLE_BROKER: _ClassVar[ErasureHolder.Kind]
+        KIND_REPLICA: _ClassVar[ErasureHolder.Kind]
+        KIND_JOURNAL: _ClassVar[ErasureHolder.Kind]
+        KIND_KEPT_DIRECTORY: _ClassVar[ErasureHolder.Kind]
+        KIND_ARCHIVE: _ClassVar[ErasureHolder.Kind]
+    KIND_UNSPECIFIED: ErasureHolder.Kind
+    KIND_UNAVAILABLE_BROKER: ErasureHolder.Kind
+    KIND_REPLICA: ErasureHolder.Kind
+    KIND_JOURNAL: ErasureHolder.Kind
+    KIND_KEPT_DIRECTORY: ErasureHolder.Kind
+    KIND_ARCHIVE: ErasureHolder.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    kind: ErasureHolder.Kind
+    broker_id: int
+    topic: str
+    partition: int
+    reason: str
+    def __init__(self, kind: _Optional[_Union[ErasureHolder.Kind, str]] = ..., broker_id: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+
+class ErasureStatus(_message.Message):
+    __slots__ = ("erasure_id", "requested_at_ms", "user", "topics", "key_count", "from_ms", "until_ms", "records", "readers", "holders", "is_done")
+    class Topic(_message.Message):
+        __slots__ = ("name", "topic_id", "offsets")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+        OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        topic_id: bytes
+        offsets: _containers.RepeatedCompositeFieldContainer[ErasedOffsets]
+        def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., offsets: _Optional[_Iterable[_Union[ErasedOffsets, _Mapping]]] = ...) -> None: ...
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    REQUESTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    READERS_FIELD_NUMBER: _ClassVar[int]
+    HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: str
+    requested_at_ms: int
+    user: str
+    topics: _containers.RepeatedCompositeFieldContainer[ErasureStatus.Topic]
+    key_count: int
+    from_ms: int
+    until_ms: int
+    records: int
+    readers: ErasureReaders
+    holders: _containers.RepeatedCompositeFieldContainer[ErasureHolder]
+    is_done: bool
+    def __init__(self, erasure_id: _Optional[str] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureStatus.Topic, _Mapping]]] = ..., key_count: _Optional[int] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ErasureHolder, _Mapping]]] = ..., is_done: _Optional[bool] = ...) -> None: ...
+
+class DescribeErasuresResponse(_message.Message):
+    __slots__ = ("erasures", "has_more")
+    ERASURES_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    erasures: _containers.RepeatedCompositeFieldContainer[ErasureStatus]
+    has_more: bool
+    def __init__(self, erasures: _Optional[_Iterable[_Union[ErasureStatus, _Mapping]]] = ..., has_more: _Optional[bool] = ...) -> None: ...
