@@ -128,7 +128,7 @@ def main() -> int:
     for failure in turns.failures:
         say(f"FAILED {failure}")
     if options.docs:
-        figures = f"{choosing.table(**reports)}\nCommit `{commit}`.\n"
+        figures = f"{choosing.METHOD}\n{choosing.table(**reports)}\nCommit `{commit}`.\n"
         _MANUAL.write_text(page.with_block(_MANUAL.read_text(), choosing.MARKER, figures))
     return conclude(has_failed=bool(turns.failures), not_run=sorted(turns.not_run))
 

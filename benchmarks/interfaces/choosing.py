@@ -12,6 +12,17 @@ from benchmarks.peers.table import markdown
 
 MARKER: Final = "make bench-interfaces DOCS=1"
 
+METHOD: Final = """\
+`make bench-interfaces DOCS=1` measured these medians. The records have keys, headers, and values
+of mixed sizes, with an average of 200 bytes. The clients of Kafka's protocol, gRPC and HTTP are
+written in Go.
+
+Each of the 64 writers waits for a record's acknowledgement before it sends the next; in Python,
+they are tasks that share a producer. In bulk, four clients each send 1,000 records at a time.
+One client reads 100,000 records, and its time includes connecting. A command writes or reads
+100,000 records, or writes one, and its time includes its start.
+"""
+
 _COLUMNS: Final = (
     "one record, ms",
     "64 waiting writers, records/s",

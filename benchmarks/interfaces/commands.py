@@ -14,8 +14,7 @@ from typing import Final
 
 import msgspec
 
-from benchmarks.interfaces import inputs
-from benchmarks.interfaces.inputs import Event, Tally
+from benchmarks.interfaces.inputs import Event, Record, Tally
 from benchmarks.interfaces.records import Round, timed
 from benchmarks.interfaces.site import Site, check_equal
 from benchmarks.load.programs import Figures
@@ -26,11 +25,28 @@ _FLOOR: Final = (sys.executable, "-P", str(Path(__file__).with_name("floors.py")
 _QUERY: Final = "select country, sum(amount) from {} group by country"
 
 
+class _Line(msgspec.Struct):
+    """A record in the format of ``--json``."""
+
+    key: str
+    value: str
+    headers: list[dict[str, str]]
+
+    @classmethod
+    def of(cls, record: Record) -> _Line:
+        headers = [{"key": name, "value": content.decode()} for name, content in record.headers]
+        return cls(record.key.decode(), record.value.decode(), headers)
+
+    def record(self) -> Record:
+        headers = [(each["key"], each["value"].encode()) for each in self.headers]
+        return Record(self.key.encode(), self.value.encode(), headers)
+
+
 @contextmanager
 def produce(site: Site, via: str, *, records: int) -> Iterator[Round]:
     """``ottla produce --json`` sends a file."""
     file, written = site.run.directory / f"produce-{records}.jsonl", Tally()
-    inputs.save(file, site.run.records(records))
+    file.write_bytes(msgspec.json.Encoder().encode_lines(map(_Line.of, site.run.records(records))))
     in_file = Tally.of(site.run.records(records))
 
     def one_round() -> Figures:
@@ -53,7 +69,8 @@ def consume(site: Site, via: str, *, records: int) -> Iterator[Round]:
         command = _ottla(site, "consume", topic, "--from-beginning", "--json")
         floor = [*_FLOOR, "consume", _settings(site), topic, str(records)]
         figures = _time(site, command if via == "command" else floor, records)
-        check_equal(stored, Tally.of(inputs.load(_output(site))))
+        printed = msgspec.json.Decoder(_Line).decode_lines(_output(site).read_bytes())
+        check_equal(stored, Tally.of(line.record() for line in printed))
         return figures
 
     stored = Tally.of(site.run.records(records))
@@ -71,7 +88,7 @@ def sql(site: Site, via: str, *, records: int) -> Iterator[Round]:
         sums[event.country] += event.amount
 
     def one_round() -> Figures:
-        command = _ottla(site, "sql", _QUERY.format(f'"{topic}"'))
+        command = _ottla(site, "sql", _QUERY.format(f'"{topic}"'), "--history")
         floor = [*_FLOOR, "sql", _QUERY.format(f"'{file}'")]
         figures = _time(site, command if via == "command" else floor, records)
         rows = map(str.split, _output(site).read_text().splitlines())

@@ -102,7 +102,10 @@ def stream(site: Site, via: str, *, records: int) -> Iterator[Round]:
 
 @contextmanager
 def search(site: Site, via: str, *, records: int) -> Iterator[Round]:
-    """The console finds a few records with a text, as a browser does: page by page, to the end."""
+    """The console finds a few records with a text, as a browser does: page by page, to the end.
+
+    Each record is a batch of its own, which is the slowest case.
+    """
 
     def one_round() -> Figures:
         began_s, found = time.perf_counter(), 0
@@ -120,7 +123,7 @@ def search(site: Site, via: str, *, records: int) -> Iterator[Round]:
     small = list(site.run.records(records, _SMALL_VALUE_BYTES))
     for number in random.sample(range(records), _SEARCH_MATCHES):
         small[number] = small[number]._replace(headers=[("note", _SEARCHED_TEXT.encode())])
-    with site.backlog(small) as topic:
+    with site.backlog(small, batch=1) as topic:
         _console_page(site, f"/topics/{topic}")  # it starts the console's process
         yield one_round
 

@@ -21,9 +21,8 @@ def produce(settings: str, topic: str, file: str) -> None:
     producer.list_topics(topic)
     with open(file, "rb") as lines:  # noqa: PTH123
         for record in map(json.loads, lines):
-            value = json.dumps(record["value"], separators=(",", ":"))
-            headers = [(each["name"], each["value"]) for each in record["headers"]]
-            producer.produce(topic, value, record["key"], headers=headers)
+            headers = [(each["key"], each["value"]) for each in record["headers"]]
+            producer.produce(topic, record["value"], record["key"], headers=headers)
     producer.flush()
 
 
@@ -39,11 +38,9 @@ def consume(settings: str, topic: str, count: str) -> None:
         while left:
             for record in consumer.consume(min(left, 1_000)):
                 pairs = record.headers() or ()
-                headers = json.dumps(
-                    [{"name": name, "value": text.decode()} for name, text in pairs]
-                )
-                key, value = json.dumps(record.key().decode()), record.value().decode()
-                sys.stdout.write(f'{{"key":{key},"value":{value},"headers":{headers}}}\n')
+                headers = [{"key": name, "value": text.decode()} for name, text in pairs]
+                key, value = record.key().decode(), record.value().decode()
+                print(json.dumps({"key": key, "value": value, "headers": headers}))
                 left -= 1
 
 

@@ -46,11 +46,11 @@ class Record(NamedTuple):
 
 
 class _Line(msgspec.Struct):
-    """A record as the HTTP API and ``ottla produce --json`` take it."""
+    """A record as the HTTP API takes it."""
 
     key: str
     value: msgspec.Raw
-    headers: list[dict[str, str]] = []
+    headers: list[dict[str, str]]
 
 
 class Tally(NamedTuple):
@@ -81,7 +81,7 @@ def checksum(key: bytes, value: bytes, headers: Headers) -> int:
 
 
 def draw(file: Path, seed: int) -> None:
-    """Write the records of a run. Half of the values have under 130 bytes, and a few have 8 kB."""
+    """Write the records of a run. Half of the values have under 130 bytes, and a few over 2 kB."""
     chance = random.Random(seed)
     letters = "".join(chance.choices(string.ascii_lowercase + " " * 5, k=10 * _TEXT_MAX))
 
@@ -114,7 +114,7 @@ def save(file: Path, records: Iterable[Record]) -> None:
 
 
 def load(file: Path) -> list[Record]:
-    """Return the records of a file of :func:`save`, or of ``ottla consume --json``."""
+    """Return the records of a file of :func:`save`."""
     return [
         Record(
             line.key.encode(),

@@ -98,9 +98,9 @@ class Site:
         return {name: value for line in lines for name, value in line.items()}
 
     @contextmanager
-    def backlog(self, records: Iterable[Record]) -> Iterator[str]:
-        """Provide a topic with records that came through Kafka's protocol, in batches of 100."""
-        settings = {"enable.idempotence": True, "batch.num.messages": 100, "linger.ms": 1_000}
+    def backlog(self, records: Iterable[Record], batch: int = 100) -> Iterator[str]:
+        """Provide a topic with records that came through Kafka's protocol, in such batches."""
+        settings = {"batch.num.messages": batch, "linger.ms": 1_000}
         with self.topic() as topic:
             producer = confluent_kafka.Producer(
                 self.librdkafka() | settings | {"queue.buffering.max.messages": 0}
