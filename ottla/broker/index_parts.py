@@ -12,12 +12,16 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.replication.replica_fetcher import ReplicaFetcher
+from ottla.model.errors import RequestTimedOutError
 
 if TYPE_CHECKING:
     from ottla.cluster.serving.keys.indexes import KeyIndexes
 
 CLOSE_MAX_MS: Final = 2_000
 """How long a stop waits for the files to be closed. They are also valid if they are not."""
+
+DISCARD_MAX_MS: Final = 30_000
+"""How long an erasure waits for an index, while other logs wait for the erasure."""
 
 
 class IndexParts:
@@ -47,6 +51,17 @@ class IndexParts:
             self._started = self._wire(thread), thread
             self._is_needed.set()
         return self._started[0]
+
+    async def forget_erased(self, partition: Partition) -> None:
+        """Discard a partition's index; raises an :exc:`OttlaError` if its files may be left."""
+        try:
+            async with asyncio.timeout(DISCARD_MAX_MS / 1000):
+                await self.get().of(partition).forget_erased()
+        except TimeoutError:
+            raise RequestTimedOutError(
+                f"the key index of {partition.topic_partition} was not discarded within "
+                f"{DISCARD_MAX_MS} ms; check the disk"
+            ) from None
 
     async def run(self) -> None:
         """Run the indexes, once there are any, until cancelled."""

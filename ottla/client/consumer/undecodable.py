@@ -76,6 +76,7 @@ class UndecodableRecords:
             (dead_letters.TOPIC, record.topic.encode()),
             (dead_letters.PARTITION, b"%d" % record.partition),
             (dead_letters.OFFSET, b"%d" % record.offset),
+            (dead_letters.TIMESTAMP, b"%d" % record.timestamp_ms),
             (dead_letters.GROUP, (self._settings.group_id or "").encode()),
             (dead_letters.MESSAGE, cause.encode(errors="replace")),
         ]

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator
 from concurrent.futures import Executor
 
 from ottla.cluster.replicas.compaction import worker
-from ottla.cluster.replicas.compaction.messages import CompactionJob, Report
+from ottla.cluster.replicas.compaction.messages import Job, Report
 from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.space import AskForSpace
 
@@ -20,7 +20,7 @@ class SimulatedCompactions:
         self._disk = disk
         self._thread = thread
 
-    async def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    async def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
         """Yield the reports of a job."""
         loop = asyncio.get_running_loop()
         reports = worker.work(job, file_system=self._disk, has_read=lambda _: None, ask=ask)

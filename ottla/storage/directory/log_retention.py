@@ -146,6 +146,13 @@ class LogRetention:
         """Hand out the removals whose time has come; the caller runs them, off the event loop."""
         return self.removals.take_due(now_ms)
 
+    def sync_removals(self) -> None:
+        """Make the removals of whole partitions durable. Raises :exc:`StorageError`."""
+        try:
+            self._file_system.sync_directory(self._directory)
+        except OSError as error:
+            raise self._failed("syncing", error) from error
+
     def remove_deleted(self) -> None:
         """Remove what was deleted before the last stop, once it is written down that it was."""
         paths = [path for log in self._logs.values() for path in log.recovery.deleted]

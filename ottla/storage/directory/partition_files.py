@@ -9,6 +9,7 @@ not just by their suffix:
     partition.metadata  leader-epoch-checkpoint                           one per log
     log-cut-checkpoint  log-loss-checkpoint                               per log, usually absent
     log-compaction-checkpoint  log-compaction-keys                        per log, usually absent
+    log-erasure-checkpoint                                                after an erasure
     log-restart-checkpoint                                                per log, unless small
     log-split-checkpoint                                                  during a split
     key-index.sqlite  key-index.sqlite-wal                                with key.index
@@ -34,6 +35,7 @@ from ottla.storage.format import (
     parse_name,
 )
 from ottla.storage.log.compaction_note import FILE_NAME as COMPACTION_FILE
+from ottla.storage.log.erasure_note import FILE_NAME as ERASURE_FILE
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.loss_mark import FILE_NAME as LOSS_MARK_FILE
 from ottla.storage.log.restart_point import FILE_NAME as RESTART_POINT_FILE
@@ -50,6 +52,7 @@ FILES_OF_LOGS: Final = frozenset(
         CUT_MARK_FILE,
         LOSS_MARK_FILE,
         COMPACTION_FILE,
+        ERASURE_FILE,
         KEY_HASHES_FILE,
         RESTART_POINT_FILE,
         SPLIT_NOTE_FILE,

@@ -10,6 +10,7 @@ time is up, the offsets that are left count as records, and the result is an upp
 Most logs have one record per offset, and must not be scanned. If a log is not compacted and knows
 no transactional producer, a few headers per segment are sampled instead. The sample can miss the
 markers of occasional transactions whose producers have expired, and the gaps of earlier compaction.
+Segments that an erasure has reached are never sampled.
 """
 
 from __future__ import annotations
@@ -148,7 +149,8 @@ class _Counter:
 
     def _runs(self, segment: Segment, start: int, end: int) -> Iterator[CountedRun]:
         position, follows_cached = start, False
-        needs_sample = not self._expects_gaps and not segment.transactions.exists
+        is_erased = self._state.erasure_note.done.may_have_gaps_from(segment.base_offset)
+        needs_sample = not (self._expects_gaps or is_erased or segment.transactions.exists)
         while position < end:
             run = segment.counted.get(self._key(position))
             if run is not None and run.end_offset <= end:

@@ -59,6 +59,7 @@ from ottla.storage.journal.entries import NO_EPOCH, Part
 from ottla.storage.journal.replay import continuation
 from ottla.storage.log.batch_epochs import EpochScan, epoch_of_batch
 from ottla.storage.log.durability import Durability
+from ottla.storage.log.erasure_note import ErasureNote
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
 from ottla.storage.log.listing import tidy_directory
@@ -169,6 +170,8 @@ def open_log(opening: Opening) -> tuple[LogState, RecoveryReport]:
         recovery = _Recovery(opening, stack)
         try:
             state = recovery.run()
+            state.erasure_note.read()
+            state.erasure_note.lower_to(state.log_end_offset)
         except OSError as error:
             raise storage_error(
                 f"opening {opening.topic_partition} in {opening.directory}",
@@ -591,6 +594,9 @@ class _Recovery:
             producer_states=self._producers,
             snapshots=self._snapshots,
             durability=durability,
+            erasure_note=ErasureNote(
+                self._directory, self._opening.topic_partition, self._file_system
+            ),
             log_start_offset=Offset(start_offset),
             log_end_offset=Offset(end_offset),
             restart_point=self._restart_point,

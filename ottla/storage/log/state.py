@@ -21,6 +21,7 @@ from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.io_errors import storage_error
 from ottla.storage.locks import ReadLock
 from ottla.storage.log.durability import Durability
+from ottla.storage.log.erasure_note import ErasureNote
 from ottla.storage.log.leader_epochs import LeaderEpochs
 from ottla.storage.log.producer_snapshots import ProducerSnapshots
 from ottla.storage.log.producer_state import ProducerStates
@@ -64,6 +65,7 @@ class LogState:
     producer_states: ProducerStates
     snapshots: ProducerSnapshots
     durability: Durability
+    erasure_note: ErasureNote
     log_start_offset: Offset
     """The offset of the first record that may be read."""
     log_end_offset: Offset
@@ -80,6 +82,8 @@ class LogState:
     """What compaction is about to replace."""
     rewritten_end: int = 0
     """Compaction has changed nothing from this offset on since the log was opened."""
+    erased_segments: int = 0
+    """How many segments erasures have replaced since the log was opened."""
     splitting: Segment | None = None
     """The segment that is being split; see :mod:`ottla.storage.log.splitting`."""
     splits: int = 0
@@ -94,6 +98,11 @@ class LogState:
     def shortenings(self) -> int:
         """How often a file of the log was shortened, which invalidates another process's reads."""
         return self.cuts + self.splits
+
+    @property
+    def invalidations(self) -> int:
+        """How often records were truncated or erased. A cache must not serve what it had before."""
+        return self.cuts + self.erased_segments
 
     def check_writable(self) -> None:
         """Raise :attr:`failure`."""

@@ -180,6 +180,7 @@ def _note_truncation(state: LogState, *, end_offset: int, believed_end: int) -> 
     state.restart_point = None
     try:
         remove_compacted_to(state.directory, file_system=state.file_system)
+        state.erasure_note.lower_to(end_offset)
         state.durability.before_truncation(mark)
     except OSError as error:
         raise state.failed(error, "cutting") from error

@@ -37,6 +37,7 @@ from ottla.model.limits import KIB
 from ottla.model.share_delivery import TRACEBACK_SEPARATOR, AcquiredRange
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder, size_upper_bound
+from ottla.record.erasing import Eraser
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.decoding import decode_off_loop
@@ -271,8 +272,18 @@ class DeadLetterWriter:
             return {}, min(end, run_first)
         end, threads = min(end, run_end), self._context.threads
         batches = await window.batches_of([AcquiredRange(first, end, 0)], threads)
-        decode = partial(_decoded, batches, range(first, end))
+        decode = partial(_decoded, batches, range(first, end), self._eraser(first))
         return await decode_off_loop(sum(map(len, batches)), decode, threads), end
+
+    def _eraser(self, offset: int) -> Eraser:
+        """A dead letter lies beyond the reach of an earlier erasure, so it must copy nothing."""
+        key = self._hosted.topic_id, self._hosted.topic_partition.partition
+        erasures = [
+            each
+            for each in self._context.metadata.image.erasures
+            if any(offset < reach.end_offset for _, reach in each.reaches(*key))
+        ]
+        return Eraser(erasures, *key)
 
     def _letter(
         self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool
@@ -293,6 +304,8 @@ class DeadLetterWriter:
         if original is None or (original.key is None and original.value is None and not kept):
             leader_epoch = self._hosted.leader.leader_epoch
             facts[dead_letters.SOURCE_LOG] = f"{self._hosted.topic_id.hex}:{leader_epoch}"
+        if original is not None:
+            facts[dead_letters.TIMESTAMP] = original.timestamp_ms
         own: list[tuple[str, bytes | None]] = [
             (name, str(value).encode(errors="replace")) for name, value in facts.items()
         ]
@@ -303,12 +316,12 @@ class DeadLetterWriter:
         return _Letter(offset, original.key, original.value, headers[:HEADERS_PER_RECORD_MAX])
 
 
-def _decoded(batches: Sequence[Buffer], offsets: range) -> dict[int, Record]:
-    return {record.offset: record for record in _records(batches) if record.offset in offsets}
+def _decoded(batches: Sequence[Buffer], offsets: range, eraser: Eraser) -> dict[int, Record]:
+    return {each.offset: each for each in _records(batches, eraser) if each.offset in offsets}
 
 
-def _records(batches: Sequence[Buffer]) -> Iterator[Record]:
+def _records(batches: Sequence[Buffer], eraser: Eraser) -> Iterator[Record]:
     for piece in batches:
         for batch in split_batches(piece):
             with suppress(OttlaError):  # Its dead letters say that it cannot be decoded.
-                yield from iterate_records(batch)
+                yield from iterate_records(eraser.apply(batch))

@@ -123,6 +123,8 @@ class SharePartition:
         self._absent: set[str] = set()
         self._absent_until_ms = 0
         self._windows: list[Window] = []
+        self._erased_segments = 0
+        """The log's count when the windows were read."""
         self._read_committed = group.settings.read_committed
         self._log_start_offset = 0
         self._without_lease_since_ms: int | None = None
@@ -238,6 +240,9 @@ class SharePartition:
         ``None``: the response has no room for the first of them, or it :attr:`is_downloading`.
         Raises what a read raises.
         """
+        if self._erased_segments != (erased_segments := self.hosted.log.erased_segments):
+            self._erased_segments = erased_segments
+            self.drop_windows()
         for window in self._windows:
             if window.first_offset <= offset < window.end_offset:
                 return window
@@ -270,7 +275,8 @@ class SharePartition:
             return None
         window = Window(read.records, offset, read.next_offset)
         await window.find_runs(self._context.threads)
-        if committed == self._read_committed and self.ended_by is None:
+        is_current = erased_segments == self.hosted.log.erased_segments
+        if is_current and committed == self._read_committed and self.ended_by is None:
             self._context.windows.keep(window, self._windows)
         return window
 

@@ -27,13 +27,16 @@ from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.scheduling.entries import entry_offset
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.coordinator.scheduling.requests import Sequences
 from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
+from ottla.model.erasures import Erasure
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.record.batch import RecordBatch, split_batches
+from ottla.record.erasing import Eraser
 from ottla.record.records import iterate_records
 from ottla.record.scheduled_records import payload_of
 from ottla.runtime.logging import Event, Severity, emit
@@ -87,6 +90,7 @@ class ScheduleContext(Struct, frozen=True, kw_only=True):
     target_of: Callable[[str], Target | None]
     random_bytes: Callable[[], bytes]
     """Returns 16."""
+    erasures: Callable[[], Sequence[Erasure]]
     counts: Counts = field(default_factory=Counts)
 
 
@@ -109,6 +113,8 @@ class Schedule:
         self._clock = context.log.clock
         self._latest_ms = 0
         """No delay without a deadline was counted from a later time."""
+        self._erasure_count = 0
+        """How many erasures of the metadata have been applied to the timetable."""
         self._in_flight: dict[asyncio.Future[PartitionAppended], None] = {}
 
     @property
@@ -192,7 +198,24 @@ class Schedule:
         took_ms = self._clock.now_ms() - began_ms
         emit(LOADED, pending=timetable.pending_count, records=count, took_ms=took_ms)
 
+    async def _forget_erased(self) -> None:
+        """Remove the records of new erasures, whether or not the log has lost them yet."""
+        erasures, partition = self.context.erasures(), self.partition
+        new = erasures[self._erasure_count :]
+        if eraser := Eraser(new, partition.topic_id, partition.topic_partition.partition):
+            async for batch in self._batches():
+                if batch.header.base_offset >= eraser.end_offset:
+                    break
+                for record in iterate_records(eraser.apply(batch)):
+                    if record.key is not None and record.value is None:
+                        entry = self.timetable.entry_of(record.key)
+                        if entry is not None and entry_offset(entry) == record.offset:
+                            self.timetable.apply(record.offset, record.key, None)
+                await give_way(Work.BROKER)
+        self._erasure_count = len(erasures)
+
     async def _round(self) -> None:
+        await self._forget_erased()
         timetable, clock = self.timetable, self._clock
         if clock.wall_ms() < self._latest_ms - SET_BACK_MIN_MS:
             await self._bound_delays()
@@ -206,6 +229,8 @@ class Schedule:
         except OttlaError:
             timetable.put_back(taken)
             raise
+        if self._erasure_count != len(self.context.erasures()):
+            count = 0  # The new one may have some of these.
         timetable.put_back(taken[count:])
         self._deliver(taken[:count])
         await self._wait_for_work()

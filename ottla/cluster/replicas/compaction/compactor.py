@@ -23,11 +23,11 @@ progressed. Only the removal of tombstones and markers waits for the other repli
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -49,19 +49,19 @@ from ottla.cluster.replicas.compaction.space import (
     early_dirty_ratio,
     roll_early,
 )
+from ottla.cluster.replicas.compaction.swaps import LogChangedError, SegmentSwaps
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.config.compaction_settings import CompactorConfig
 from ottla.metrics.instruments import Instruments
-from ottla.model.errors import StorageError, TransientStorageError
+from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.files import FileSystem
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
-from ottla.storage.compaction.segment_writer import remove_unfinished
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.compaction_note import write_compacted_to
 from ottla.storage.log.compaction_plan import (
@@ -70,8 +70,6 @@ from ottla.storage.log.compaction_plan import (
     assess_compaction,
     rules_for,
 )
-from ottla.storage.log.removal import RemovedSegments
-from ottla.storage.log.state import Swap
 from ottla.storage.log_config import INT64_MAX
 from ottla.storage.segment.damage import DamagedLogError
 
@@ -85,9 +83,6 @@ NOT_COMPACTED: Final = Event("compaction.failed", Severity.WARNING)
 WAITING_FOR_SPACE: Final = Event("compaction.waiting_for_space", Severity.WARNING)
 GIVEN_UP: Final = Event("compaction.abandoned", Severity.DEBUG)
 
-SWAP_RETRY_MS: Final = 100
-"""The pause before renaming files again after it failed for lack of space or of a descriptor."""
-
 CHECK_INTERVAL_MIN_MS: Final = 250
 """However short ``max.compaction.lag.ms`` is."""
 
@@ -96,8 +91,6 @@ NEARLY_FULL_INTERVAL_MS: Final = 3_000
 
 WAIT_STEP_MS: Final = 1_000
 """How soon a shorter interval between checks takes effect."""
-
-Result = TypeVar("Result")
 
 HORIZON_DOUBT_MAX_MS: Final = 3_600_000
 """The most doubt about the time with which a pass sets delete horizons, which never change. If the
@@ -124,10 +117,6 @@ class _Planned(NamedTuple):
 class _Assessed(NamedTuple):
     partition: Partition
     found: Assessment
-
-
-class _LogChangedError(Exception):
-    """The log is not as it was when its compaction was planned."""
 
 
 class _Pass(Struct):
@@ -158,14 +147,15 @@ class Compactor:
         instruments: Instruments,
     ) -> None:
         """Compact what ``hosted`` has; ``config`` returns what is in force."""
+        self.erase: Callable[[], Awaitable[None]] | None = None
+        """Is called every second and between two logs. It may use the process and the swaps."""
         self._hosted = hosted
-        self._logs = logs
+        self.swaps = SegmentSwaps(hosted, logs=logs, clock=clock, log_thread=log_thread)
         self._directory = directory
-        self._compactions = compactions
+        self.compactions = compactions
         self._file_system = file_system
         self._clock = clock
-        self._log_thread = log_thread
-        self._config = config
+        self.config = config
         self._instruments = instruments
         self._loop = asyncio.get_running_loop()
         self._retry_at_ms: dict[Partition, int] = {}
@@ -196,7 +186,7 @@ class Compactor:
         ]
         if early_dirty_ratio(self._directory) is not None:
             needed_ms.append(NEARLY_FULL_INTERVAL_MS)
-        return min([self._config().backoff_ms, *needed_ms])
+        return min([self.config().backoff_ms, *needed_ms])
 
     async def run(self) -> None:
         """Compact what is due, until cancelled."""
@@ -207,23 +197,29 @@ class Compactor:
                 while (left_ms := self.interval_ms - waited_ms) > 0:
                     await asyncio.sleep(min(left_ms, WAIT_STEP_MS) / 1000)
                     waited_ms += WAIT_STEP_MS
+                    await self._erase_due()
                 await self.run_due()
         finally:
-            await self._compactions.stop()
+            await self.compactions.stop()
 
     async def run_due(self) -> None:
         """Compact all that is due now."""
         dirty_ratio = early_dirty_ratio(self._directory)
         self._gives_way = dirty_ratio is None
-        if dirty_ratio is not None and self._config().is_enabled:
+        if dirty_ratio is not None and self.config().is_enabled:
             await self._roll_early(dirty_ratio)
         self._end_waits()
-        while self._config().is_enabled and self._directory.failure is None:
+        while self.config().is_enabled and self._directory.failure is None:
             planned = await self._most_urgent()
             if planned is None:
                 break
             await self._compact(planned)
-        await self._compactions.stop()
+            await self._erase_due()
+        await self.compactions.stop()
+
+    async def _erase_due(self) -> None:
+        if self.erase is not None:
+            await self.erase()
 
     async def _roll_early(self, dirty_ratio: float) -> None:
         """Close active segments, for the next check to compact them once they are synced."""
@@ -232,7 +228,7 @@ class Compactor:
             if (
                 log.config.compaction is not None
                 and self._directory.failure is None
-                and self._is_hosted(partition)
+                and self.swaps.is_hosted(partition)
                 and _is_usable(partition)
                 and _compactable_end(partition) >= log.segments.active.base_offset
             ):
@@ -259,7 +255,7 @@ class Compactor:
         self._retry_at_ms = {
             partition: at_ms
             for partition, at_ms in self._retry_at_ms.items()
-            if at_ms > now_ms and self._is_hosted(partition)
+            if at_ms > now_ms and self.swaps.is_hosted(partition)
         }
         dirty_ratio = early_dirty_ratio(self._directory)
         candidates = [
@@ -275,7 +271,9 @@ class Compactor:
             and _is_usable(partition)
         ]
         group_bytes_max = max(SMALL_SEGMENT_BYTES, self._directory.spare.available_bytes())
-        assessed = await self._on_log_thread(partial(self._assess, candidates, group_bytes_max))
+        assessed = await self.swaps.on_log_thread(
+            partial(self._assess, candidates, group_bytes_max)
+        )
         self._publish(assessed)
         planned = [
             _Planned(partition, found.plan)
@@ -327,30 +325,22 @@ class Compactor:
         space = JobSpace(self._directory.spare, f"the compaction of {name}")
         done = _Pass(self._clock.now_ms(), space, _ready_end(partition))
         try:
-            async with aclosing(self._compactions.run(self._job(planned), space.ask)) as reports:
+            async with aclosing(self.compactions.run(self._job(planned), space.ask)) as reports:
                 async for report in reports:
                     await self._heed(planned, report, done)
-        except _LogChangedError:
-            await self._compactions.stop()
+        except LogChangedError:
+            await self.compactions.stop()
             self._retry_at_ms[partition] = self._clock.now_ms() + self.interval_ms
             emit(GIVEN_UP, partition=name)
         except StorageError as error:
-            await self._compactions.stop()
+            await self.compactions.stop()
             self._retry_later(partition)
-            if self._is_hosted(partition):
+            if self.swaps.is_hosted(partition):
                 self._directory.fail(error)
-        await self._remove_unfinished(partition, space)
-
-    async def _remove_unfinished(self, partition: Partition, space: JobSpace) -> None:
-        """Free the space of a segment whose process was killed, or whose swap never began."""
-        if space.unfinished is not None and self._is_hosted(partition):
-            remove = partial(remove_unfinished, partition.log.directory, space.unfinished)
-            with suppress(OSError):  # The next start removes it.
-                await self._on_log_thread(partial(remove, file_system=self._file_system))
-        space.release()
+        await self.swaps.remove_unfinished(partition, space)
 
     def _job(self, planned: _Planned) -> CompactionJob:
-        log, due, config = planned.partition.log, planned.plan.due, self._config()
+        log, due, config = planned.partition.log, planned.plan.due, self.config()
         wall_ms, expiry_ms = self._clock.wall_ms(), self._clock.expiry_ms()
         rules = rules_for(
             log,
@@ -392,62 +382,27 @@ class Compactor:
             case JobStarved():
                 self._gives_way = False
             case DamageFound() if partition.log.shortenings != plan.shortenings:
-                raise _LogChangedError  # the segment was cut while it was read
+                raise LogChangedError  # the segment was cut while it was read
             case DamageFound():
                 partition.damage_found(DamagedLogError(report.damage))
                 self._retry_later(partition)
             case JobFailed():
-                if not self._is_hosted(partition) or partition.log.shortenings != plan.shortenings:
-                    raise _LogChangedError
+                if (
+                    not self.swaps.is_hosted(partition)
+                    or partition.log.shortenings != plan.shortenings
+                ):
+                    raise LogChangedError
                 self._retry_later(partition)
                 self._fail(partition.topic_partition, report.reason)
 
     async def _put_in_place(self, planned: _Planned, number: int, space: JobSpace) -> None:
-        """Exchange segments; raises :exc:`_LogChangedError` if they are not as they were."""
         partition, plan = planned
-        log = partition.log
-        if (
-            not self._is_hosted(partition)
-            or not _is_usable(partition)
-            or log.shortenings != plan.shortenings
-        ):
-            raise _LogChangedError
-        swap = log.begin_swap(plan.due.groups[number])
-        if swap is None:
-            raise _LogChangedError
-        space.unfinished = None  # From here on, opening the log needs the new files.
-        await self._carry_out(partition, swap)
-        removed = log.end_swap(swap)
-        if not self._is_hosted(partition):
-            log.abandon()  # Once more: it has a new segment since.
-        if removed:
-            await self._remove_replaced(planned, removed)
-
-    async def _remove_replaced(self, planned: _Planned, removed: RemovedSegments) -> None:
-        """Remove old segments after the usual delay, or now if the disk cannot spare them."""
-        log, spare = planned.partition.log, self._directory.spare
-        if spare.available_bytes() < removed.size_bytes + log.size_bytes or spare.is_nearly_full:
-            with suppress(OSError):  # It is retried, and reported then.
-                await self._on_log_thread(removed.remove)
-                return
-        due_ms = self._clock.now_ms() + log.config.file_delete_delay_ms
-        self._logs.retention.remove_later(removed, due_ms=due_ms)
-
-    async def _carry_out(self, partition: Partition, swap: Swap) -> None:
-        """Exchange files; what is half done must be finished, so wait while there is no room."""
-        log = partition.log
-        while True:
-            try:
-                await self._on_log_thread(
-                    partial(log.carry_out_swap, swap, now_ms=self._clock.wall_ms())
-                )
-            except TransientStorageError as error:
-                if not self._is_hosted(partition):
-                    return
-                self._directory.fail(error)
-                await asyncio.sleep(SWAP_RETRY_MS / 1000)
-            else:
-                return
+        if not _is_usable(partition):
+            raise LogChangedError
+        removed = await self.swaps.swap(
+            partition, plan.due.groups[number], shortenings=plan.shortenings, space=space
+        )
+        await self.swaps.remove_replaced(partition, removed)
 
     async def _note(self, planned: _Planned, report: JobFinished) -> None:
         """Write down how far a log has been compacted."""
@@ -460,10 +415,10 @@ class Compactor:
                 write_compacted_to(log.directory, done, file_system=self._file_system)
 
         try:
-            await self._on_log_thread(write)
+            await self.swaps.on_log_thread(write)
         except OSError as error:
             self._retry_later(planned.partition)
-            if self._is_hosted(planned.partition):
+            if self.swaps.is_hosted(planned.partition):
                 self._fail(log.topic_partition, str(error))
 
     def _finished(self, planned: _Planned, done: _Pass) -> None:
@@ -499,12 +454,6 @@ class Compactor:
     def _retry_later(self, partition: Partition) -> None:
         self._postponed.pop(partition, None)
         self._retry_at_ms[partition] = self._clock.now_ms() + COMPACTION_RETRY_MS
-
-    def _is_hosted(self, partition: Partition) -> bool:
-        return self._hosted.partitions.get(partition.topic_partition) is partition
-
-    async def _on_log_thread(self, work: Callable[[], Result]) -> Result:
-        return await self._loop.run_in_executor(self._log_thread, work)
 
 
 def _compactable_end(partition: Partition) -> Offset:

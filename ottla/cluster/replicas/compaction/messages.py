@@ -1,7 +1,7 @@
 """The messages between a broker and its compaction process: one JSON document per line.
 
     broker                                process
-    CompactionJob                  ->
+    CompactionJob or ErasureJob    ->
                                    <-     KeysRead
                                    <-     SegmentPlanned, WritePlanned ...
     "go on" or "no space", to each ->
@@ -20,9 +20,11 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, TypeAlias, get_args
+from uuid import UUID
 
 from msgspec import Struct, convert, to_builtins
 
+from ottla.model.erasures import Erasure
 from ottla.storage.compaction.rules import (
     CompactedTo,
     CompactionRules,
@@ -37,7 +39,7 @@ NO_SPACE: Final = b"no space\n"
 Group: TypeAlias = tuple[SegmentToCompact, ...]
 
 
-class CompactionJob(Struct, frozen=True, kw_only=True):
+class CompactionJob(Struct, frozen=True, kw_only=True, tag=True):
     """One pass over one log."""
 
     directory: str
@@ -52,6 +54,27 @@ class CompactionJob(Struct, frozen=True, kw_only=True):
     """How fast to read at most."""
     gives_way: bool
     """Whether to leave processors to all others that want them."""
+
+
+class ErasureJob(Struct, frozen=True, kw_only=True, tag=True):
+    """One pass of erasures over one log. The other fields are those of a compaction."""
+
+    directory: str
+    erasures: tuple[Erasure, ...]
+    topic_id: UUID
+    partition: int
+    groups: tuple[Group, ...]
+    """One segment each."""
+    active_offset: int
+    """The segment that begins here is only searched. If it has a match, the job finishes here."""
+    end_offset: int
+    """Where it finishes otherwise."""
+    index_interval_bytes: int
+    bytes_per_second: float
+    gives_way: bool
+
+
+Job: TypeAlias = CompactionJob | ErasureJob
 
 
 class KeysRead(Struct, frozen=True, kw_only=True):
@@ -130,14 +153,15 @@ def decode_report(line: bytes) -> Report | SpaceRequest:
     return _REPORTS[fields.pop("is")](**fields)
 
 
-def encode_job(job: CompactionJob) -> bytes:
+def encode_job(job: Job) -> bytes:
     """Write a line."""
     return _line(to_builtins(job))
 
 
-def decode_job(line: bytes) -> CompactionJob:
+def decode_job(line: bytes) -> Job:
     """Read what :func:`encode_job` wrote."""
-    return convert(json.loads(line), CompactionJob)
+    job: Job = convert(json.loads(line), Job)
+    return job
 
 
 def _line(fields: Mapping[str, Any]) -> bytes:

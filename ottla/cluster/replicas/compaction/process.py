@@ -17,8 +17,8 @@ from ottla.cluster.replicas.compaction import worker
 from ottla.cluster.replicas.compaction.messages import (
     GO_ON,
     NO_SPACE,
-    CompactionJob,
     GroupCompacted,
+    Job,
     JobFailed,
     JobStarved,
     KeysRead,
@@ -47,7 +47,7 @@ may block it, and in the idle scheduling class it may wait seconds for a process
 class CompactionRunner(Protocol):
     """Does jobs, one at a time."""
 
-    def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
         """Yield the reports; the next one is asked for when a new segment is in use.
 
         ``ask`` is called on the event loop.
@@ -65,7 +65,7 @@ def bytes_read_by(pid: int) -> int | None:
         return None
 
 
-def silence_max_s(job: CompactionJob, *, stall_ms: int, are_reads_counted: bool) -> float:
+def silence_max_s(job: Job, *, stall_ms: int, are_reads_counted: bool) -> float:
     """Return how long a healthy process may show no progress."""
     size_bytes = sum(segment.size_bytes for group in job.groups for segment in group)
     if are_reads_counted:
@@ -95,9 +95,7 @@ class CompactionProcess:
         self._gives_way = False
         """Whether the process was told to, which it cannot take back."""
 
-    async def run(
-        self, job: CompactionJob, ask: AskForSpace = unlimited
-    ) -> AsyncGenerator[Report, None]:
+    async def run(self, job: Job, ask: AskForSpace = unlimited) -> AsyncGenerator[Report, None]:
         """See :class:`CompactionRunner`."""
         try:
             if self._gives_way and not job.gives_way:
@@ -141,7 +139,7 @@ class CompactionProcess:
             self._process = None  # only now: after a cancellation, the next call waits for the exit
 
     async def _next_report(
-        self, process: ChildProcess, job: CompactionJob, ask: AskForSpace
+        self, process: ChildProcess, job: Job, ask: AskForSpace
     ) -> Report | None:
         """Respond to requests for space until there is a report; ``None`` if the process exited."""
         while (line := await self._next_line(process, job)).endswith(b"\n"):
@@ -151,7 +149,7 @@ class CompactionProcess:
             process.send(GO_ON if ask(message) else NO_SPACE)
         return None
 
-    async def _next_line(self, process: ChildProcess, job: CompactionJob) -> bytes:
+    async def _next_line(self, process: ChildProcess, job: Job) -> bytes:
         """Wait for a report while the process reads; raises :exc:`TimeoutError` if it stalls."""
         read_bytes = self._bytes_read(process.pid)
         while True:

@@ -21,7 +21,9 @@ from ottla.cluster.replicas.compaction.messages import (
     GO_ON,
     CompactionJob,
     DamageFound,
+    ErasureJob,
     GroupCompacted,
+    Job,
     JobFailed,
     JobFinished,
     JobPostponed,
@@ -30,11 +32,15 @@ from ottla.cluster.replicas.compaction.messages import (
     decode_job,
     encode_report,
 )
+from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
+from ottla.record.erasing import Eraser
 from ottla.runtime.files import FileSystem
 from ottla.runtime.idle_class import enter_idle_class
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.compaction import Compaction
+from ottla.storage.compaction.erasing import erase, has_match
+from ottla.storage.compaction.rewriter import SegmentRewriter
 from ottla.storage.compaction.space import AskForSpace, SpaceRequest, SpaceWithdrawnError, unlimited
 from ottla.storage.segment.damage import DamagedLogError
 
@@ -83,7 +89,7 @@ class ReadThrottle:
 
 
 def work(
-    job: CompactionJob,
+    job: Job,
     *,
     file_system: FileSystem,
     has_read: Callable[[int], None],
@@ -91,6 +97,16 @@ def work(
 ) -> Iterator[Report]:
     """Do a job, and report. After a new segment, the next report is for when that is in use."""
     try:
+        if isinstance(job, ErasureJob):
+            segments = SegmentRewriter(
+                Path(job.directory),
+                file_system=file_system,
+                index_interval_bytes=job.index_interval_bytes,
+                has_read=has_read,
+                ask=ask,
+            )
+            yield from _erase(job, segments)
+            return
         with closing(
             Compaction(
                 Path(job.directory),
@@ -128,6 +144,18 @@ def _compact(job: CompactionJob, compaction: Compaction) -> Iterator[Report]:
         yield JobPostponed()
     else:
         yield JobFinished(offset=done_to.offset, horizon_ms=done_to.horizon_ms)
+
+
+def _erase(job: ErasureJob, segments: SegmentRewriter) -> Iterator[Report]:
+    eraser = Eraser(job.erasures, TopicId(job.topic_id), job.partition)
+    end_offset = job.end_offset
+    for number, (segment,) in enumerate(job.groups):
+        if segment.base_offset != job.active_offset:
+            done = erase(segment, eraser, segments)
+            yield GroupCompacted(number=number, size_bytes=done.size_bytes, is_new=done.is_new)
+        elif has_match(segment, eraser, segments):
+            end_offset = segment.base_offset
+    yield JobFinished(offset=end_offset, horizon_ms=None)
 
 
 def serve(jobs: BinaryIO, reports: BinaryIO, *, is_orphaned: Callable[[], bool]) -> None:

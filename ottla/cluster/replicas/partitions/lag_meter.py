@@ -157,7 +157,9 @@ class LagMeter:
         archived = range(max(position.offset, partition.start_offset), partition.local_start_offset)
         first = position._replace(offset=max(archived.start, archived.stop))
         stable_offset = log.last_stable_offset(end_offset)
-        return _Backlog((first, log.cuts), end_offset, stable_offset, log, partition, archived)
+        return _Backlog(
+            (first, log.invalidations), end_offset, stable_offset, log, partition, archived
+        )
 
     def _knows(self, backlog: _Backlog) -> bool:
         if not backlog.offsets:

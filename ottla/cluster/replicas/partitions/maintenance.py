@@ -142,6 +142,9 @@ class Maintenance:
         self._rounds = rounds
         self._restart_point_bytes = intervals.restart_point_bytes
         self._checkpointed_bytes = 0
+        self._removing = asyncio.Lock()
+        self._removal_failure: OSError | None = None
+        """Why some files stay until the next start."""
         self._clock = clock
         self._log_thread = log_thread
         self._next_probe_ms = now_ms = clock.now_ms()
@@ -194,6 +197,17 @@ class Maintenance:
     def remove_later(self, removed: RemovedSegments, delay_ms: int) -> None:
         """Delete the files of removed segments after ``delay_ms``."""
         self._logs.retention.remove_later(removed, due_ms=self._clock.now_ms() + delay_ms)
+
+    async def sweep(self) -> None:
+        """Remove all files that await removal, and zero the journal, for an erasure.
+
+        Raises :exc:`StorageError` if some of it is left.
+        """
+        error = await self._remove_by(INT64_MAX)
+        await self._on_log_thread(self._logs.retention.sync_removals)
+        await self._rounds.logs.scrub_journal()
+        if error is not None:
+            raise StorageError(f"deleted files cannot be removed: {error}")
 
     def retain_soon(self) -> None:
         """Do not wait long for the next check of retention, because more has been archived."""
@@ -389,12 +403,22 @@ class Maintenance:
         self._directory.measure_growth(self._clock.now_ms())
 
     async def _remove_due(self) -> None:
-        due_ms = INT64_MAX if self.reclaimer.is_disk_short else self._clock.now_ms()
-        for removal in self._logs.retention.take_due_removals(now_ms=due_ms):
-            if not await self._on_log_thread(partial(_remove, removal)):
-                self._logs.retention.remove_again(
-                    removal, due_ms=self._clock.now_ms() + REMOVAL_AGAIN_MS
-                )
+        await self._remove_by(INT64_MAX if self.reclaimer.is_disk_short else self._clock.now_ms())
+
+    async def _remove_by(self, due_ms: int) -> OSError | None:
+        """Return why some files are left."""
+        left = None
+        async with self._removing:
+            for removal in self._logs.retention.take_due_removals(now_ms=due_ms):
+                error = await self._on_log_thread(partial(_remove, removal))
+                if error is not None and passes(error):
+                    left = error
+                    self._logs.retention.remove_again(
+                        removal, due_ms=self._clock.now_ms() + REMOVAL_AGAIN_MS
+                    )
+                elif error is not None:
+                    self._removal_failure = error
+        return left or self._removal_failure
 
     async def _check_free_space(self) -> None:
         now_ms = self._clock.now_ms()
@@ -435,8 +459,8 @@ class _PeriodicTask:
         return True
 
 
-def _remove(removal: Removal) -> bool:
-    """Remove files, on the log thread; return whether no retry is needed.
+def _remove(removal: Removal) -> OSError | None:
+    """Remove files, on the log thread; return why that failed.
 
     The remaining files are removed at the next start, or once a transient error has ended.
     """
@@ -444,7 +468,7 @@ def _remove(removal: Removal) -> bool:
         removal.run()
     except OSError as error:
         emit(REMOVAL_FAILED, what=removal.what, reason=str(error))
-        if passes(error):
-            return False
-        removal.close()
-    return True
+        if not passes(error):
+            removal.close()
+        return error
+    return None

@@ -42,7 +42,7 @@ _Place: TypeAlias = tuple[Partition, int]
 class _Wanted(Struct):
     max_bytes: int
     end: Offset
-    cuts: int
+    invalidations: int
     expiry: asyncio.TimerHandle
     read: LogRead | None = None
     on_thread: asyncio.Future[None] | None = None
@@ -84,7 +84,7 @@ class ReadAhead:
             return
         loop = asyncio.get_running_loop()
         expiry = loop.call_later(self._kept_ms / 1000, self._forget, place)
-        self._wanted[place] = wanted = _Wanted(max_bytes, end, partition.log.cuts, expiry)
+        self._wanted[place] = wanted = _Wanted(max_bytes, end, partition.log.invalidations, expiry)
         self.room_bytes -= max_bytes
         if threads is not None:
             reading = loop.run_in_executor(threads, _read, place, wanted)
@@ -107,7 +107,11 @@ class ReadAhead:
             return None  # A response that is full leaves it for the next one.
         wanted = self._forget((partition, offset))
         read, log = wanted.read, partition.log
-        if read is None or log.cuts != wanted.cuts or offset < log.log_start_offset:
+        if (
+            read is None
+            or log.invalidations != wanted.invalidations
+            or offset < log.log_start_offset
+        ):
             return None
         return read if 0 < len(read.records) <= max_bytes and read.next_offset <= end else None
 

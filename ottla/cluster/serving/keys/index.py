@@ -4,6 +4,7 @@ The index follows the log, so appends do nothing for it. It is derived, and is r
 
 * its file is damaged, or belongs to another partition;
 * the log no longer has the indexed records, or has regained records that had expired;
+* records have been erased from the log;
 * compaction has removed a tombstone that the index may not have seen.
 
 Compaction stays below the checkpoint, so the last case needs a file that has lost its end. During a
@@ -197,6 +198,15 @@ class KeyIndex:
             return
         emit(REBUILDING, partition=self.partition.topic_partition, reason=reason)
         self._context.count_rebuild()
+        self._begin_anew()
+
+    async def forget_erased(self) -> None:
+        """Like :meth:`rebuild`, but no sign of damage. Returns when the old files are gone."""
+        self._check_open()
+        self._begin_anew()
+        await self.reach(0)
+
+    def _begin_anew(self) -> None:
         self._store.close()
         self._store = self._new_store()
         self._compared_at_cuts = None

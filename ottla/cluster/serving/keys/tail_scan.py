@@ -1,7 +1,8 @@
 """Fills the tail of keys from the log, when a request needs it.
 
 No way of writing can bypass the tail, producers pay nothing for it, and a new leader builds it like
-any other. What is too long to scan, or may have been compacted, is left to the index.
+any other. What is too long to scan, or may have been compacted or erased, is left to the
+index.
 """
 
 from __future__ import annotations
@@ -48,13 +49,17 @@ class TailScan:
         self._index = index
         self._reader = reader
         self._records_max = records_max
+        self._erased_segments = partition.log.erased_segments
         self._scanned: asyncio.Event | None = None
         """Exists while a request scans. A lock would then let the others continue one by one."""
 
     async def catch_up(self) -> None:
         """Extend the tail to where the log ends at this call."""
         partition, end_offset = self._partition, self._partition.log.log_end_offset
-        while self.tail.end_offset < end_offset and partition.leadership is self._leader:
+        while partition.leadership is self._leader and (
+            self.tail.end_offset < end_offset
+            or self._erased_segments != partition.log.erased_segments
+        ):
             if self._scanned is not None:
                 await self._scanned.wait()
                 continue
@@ -93,6 +98,9 @@ class TailScan:
             # A tombstone may be gone from there, for a value that the tail has.
             stable = max(indexed, log.last_stable_offset(partition.high_watermark))
             offset = max(offset, min(log.closed_end_offset, stable))
+        if self._erased_segments != log.erased_segments:
+            self._erased_segments = log.erased_segments
+            offset = max(offset, log.closed_end_offset)
         self._drop_before(min(offset, log.log_end_offset))
         return self.tail.end_offset > end_offset
 

@@ -1,0 +1,143 @@
+"""Decides which erasures a replica has yet to apply, and which it has not finished. No I/O.
+
+A replica applies an erasure to the batches that it has, whatever its role. It has *finished* the
+erasure when it can also get no more of them: it has caught up with the erasure's reach, and those
+batches are committed. So once all replicas have finished, no batch with an erased record is on its
+way between them. A replica that is added or truncated later starts again where it must.
+"""
+
+from __future__ import annotations
+
+from collections.abc import KeysView, Sequence
+from typing import NamedTuple
+
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.model.erasures import Erasure, PartitionReach
+from ottla.model.ids import TopicId
+from ottla.storage.log.erasure_note import ErasedTo
+from ottla.storage.log.log import PartitionLog
+
+PartitionKey = tuple[TopicId, int]
+
+
+class Reach(NamedTuple):
+    """One erasure in one partition."""
+
+    number: int
+    """The erasure's position in the metadata."""
+    erasure: Erasure
+    offsets: PartitionReach
+
+
+class KnownErasures:
+    """The erasures of the metadata, by partition. Erasures are only ever added."""
+
+    def __init__(self) -> None:
+        self.numbers: dict[str, int] = {}
+        self._reaches: dict[PartitionKey, list[Reach]] = {}
+        self._end_offsets: dict[PartitionKey, int] = {}
+
+    def __len__(self) -> int:
+        return len(self.numbers)
+
+    def add(self, erasure: Erasure) -> None:
+        """Take the next erasure."""
+        number = self.numbers[erasure.erasure_id] = len(self.numbers)
+        for topic in erasure.topics:
+            for each in topic.partitions:
+                key = topic.topic_id, each.partition
+                self._reaches.setdefault(key, []).append(Reach(number, erasure, each))
+                self._end_offsets[key] = max(each.end_offset, self._end_offsets.get(key, 0))
+
+    @property
+    def partitions(self) -> KeysView[PartitionKey]:
+        """All that an erasure reaches."""
+        return self._reaches.keys()
+
+    def of(self, key: PartitionKey) -> Sequence[Reach]:
+        """Return the erasures of a partition, oldest first."""
+        return self._reaches.get(key, ())
+
+    def reached_end(self, partition: Partition) -> int:
+        """Return the offset from which no erasure applies to what a replica has now."""
+        return min(partition.log.log_end_offset, self._end_offsets[key_of(partition)])
+
+    def unapplied(self, partition: Partition) -> list[tuple[Reach, range]]:
+        """Return the offsets of the replica's log that must still be searched, for each erasure."""
+        log = partition.log
+        done = log.erasure_note.done
+        last = self.numbers.get(done.erasure_id, -1)
+        found = []
+        for reach in self.of(key_of(partition)):
+            start, end = reach.offsets.start_offset, _end_in(log, reach.offsets)
+            if reach.number > last:
+                found.append((reach, range(start, end)))
+            elif offsets := range(max(start, done.offset), end):
+                found.append((reach, offsets))
+        return found
+
+    def is_new(self, reach: Reach, done: ErasedTo) -> bool:
+        """Return whether an erasure is later than those of a log's note."""
+        return reach.number > self.numbers.get(done.erasure_id, -1)
+
+    def unfinished(self, partition: Partition) -> dict[str, str]:
+        """Return the ids of the erasures that a replica has not finished, with what it awaits."""
+        reaches = self.of(key_of(partition))
+        if partition.is_truncating:
+            return {each.erasure.erasure_id: "it is being truncated" for each in reaches}
+        partition.apply_journaled()
+        found = {
+            each.erasure.erasure_id: reason
+            for each in reaches
+            if (reason := awaited(partition, each.offsets))
+        }
+        for reach, _ in self.unapplied(partition):
+            found.setdefault(reach.erasure.erasure_id, "")
+        if reaches and partition.log.erasure_note.done.is_rewriting:
+            found.setdefault(reaches[-1].erasure.erasure_id, "")
+        return found
+
+
+def key_of(partition: Partition) -> PartitionKey:
+    """Return what identifies a partition, even if its topic is created again."""
+    return partition.topic_id, partition.topic_partition.partition
+
+
+def is_catching_up(partition: Partition, reach: PartitionReach) -> bool:
+    """Return whether a replica may get more batches of a reach."""
+    log, following = partition.log, partition.following
+    if partition.is_leader or log.log_end_offset >= reach.end_offset:
+        return False
+    if _end_in(log, reach) < log.log_end_offset:
+        return False
+    # The end of the reach may have been truncated, with nothing written since.
+    return not (following and following.is_in_sync and following.leader_epoch > reach.leader_epoch)
+
+
+def awaited(partition: Partition, reach: PartitionReach) -> str:
+    """Return what replication must do before a replica can finish an erasure; empty if nothing."""
+    if is_catching_up(partition, reach):
+        return "it is catching up"
+    log, following = partition.log, partition.following
+    # A deposed leader may have such records beyond the reach, until it truncates them.
+    older_end = _start_of_epoch(log, reach.leader_epoch)
+    is_compared = partition.is_leader or (following is not None and following.is_in_sync)
+    if older_end > reach.end_offset and not is_compared:
+        return "it is not in sync"
+    if partition.high_watermark < max(older_end, _end_in(log, reach)):
+        return "its last records are not committed"
+    return ""
+
+
+def _end_in(log: PartitionLog, reach: PartitionReach) -> int:
+    return min(reach.end_offset, _start_of_epoch(log, reach.leader_epoch + 1))
+
+
+def _start_of_epoch(log: PartitionLog, epoch: int) -> int:
+    """Return the end of the batches of all earlier epochs."""
+    start_offset = log.log_end_offset
+    for each in reversed(log.leader_epochs.entries):
+        if each.epoch < epoch:
+            break
+        start_offset = each.start_offset
+    return start_offset
