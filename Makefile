@@ -1,6 +1,7 @@
 # The two commands a newcomer needs are `make up` and `make test`; both set up what they need.
 PY := .venv/bin/python
 READY := .venv/.ready
+CLUSTER := .venv/.cluster
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 DJANGO := .venv-django/.ready
@@ -35,6 +36,9 @@ help:                ## list the targets
 $(READY): pyproject.toml constraints.txt scripts/setup
 	@scripts/setup
 
+$(CLUSTER): pyproject.toml constraints.txt scripts/setup
+	@scripts/setup cluster
+
 $(STREAMS): $(READY) scripts/setup-streams
 	@scripts/setup-streams
 
@@ -68,7 +72,7 @@ $(MUTANTS): $(READY)
 
 setup: $(READY)      ## make .venv with the project and its tools
 
-up: $(READY)         ## run three brokers on this machine, until Ctrl-C
+up: $(CLUSTER)       ## run three brokers on this machine, until Ctrl-C
 	@.venv/bin/ottla up
 
 demo: $(READY)       ## stream INPUT=FILE through three brokers, kill a leader, check all
