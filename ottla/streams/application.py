@@ -7,6 +7,7 @@ state in the current directory. These defaults suit production data.
 from __future__ import annotations
 
 import os
+import time
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -34,7 +35,9 @@ from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.frame import Frame, Window
 from ottla.streams.instance import take_instance
+from ottla.streams.local_state import LocalState
 from ottla.streams.producer import CheckedProducer
+from ottla.streams.purging import purging
 from ottla.streams.replay import Replay
 from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
@@ -114,6 +117,7 @@ class Application(QuixApplication):
         self._json = CheckedJSONSerializer()
         self._replay = Replay()
         self._checkpointer: Checkpointer | None = None
+        self._local_state = LocalState(self)
         self._topology = Topology(self, SchemaDeserializer(self._schemas), self._replay)
         self._dataframe_registry.topology = self._topology  # where each Frame finds it
 
@@ -191,8 +195,12 @@ class Application(QuixApplication):
         if self._state_manager.stores and self._checkpointer is None:
             self._checkpointer = Checkpointer(self, self._instance.directory, self._replay)
             self._replay.attach(self)
+            self._dataframe_registry.register_periodic_task(
+                lambda: self._local_state.clean_if_due(time.monotonic())
+            )
+        self._topic_manager.tighten_internal_topics()
         try:
-            with self._topology.running():
+            with self._topology.running(), purging(self):
                 results: list[dict[str, Any]] = super().run(*arguments, **settings)
         except PartitionAssignmentError as error:
             if isinstance(error.__cause__, OttlaError):  # which has the reason and the remedy
@@ -204,6 +212,7 @@ class Application(QuixApplication):
         if self._checkpointer is not None:
             with ExitStack() as on_failure:
                 on_failure.callback(self.stop, fail=True)  # even if on_consumer_error continues
+                self._local_state.discard_stale()
                 self._checkpointer.prepare(topic_partitions)
                 on_failure.pop_all()
         super()._assign_partitions(topic_partitions)

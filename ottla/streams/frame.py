@@ -17,8 +17,10 @@ from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.framing import frame_of
 from ottla.streams.join_keys import On, join_key, key_of_event
 from ottla.streams.joins import EventQueue, Packed, TableJoin, UnorderedIntervalJoin
+from ottla.streams.old_rows import SweepStage
 from ottla.streams.set_aside import SetAside
 from ottla.streams.stages import Stage, header_list, now_ms, origin, set_origin
+from ottla.streams.topics import compaction_lag_ms, has_rows
 from ottla.streams.topology import Topology
 from ottla.streams.windows import WindowStage
 
@@ -118,7 +120,8 @@ class Frame(StreamingDataFrame):
         table._send_to_join(topic, pack_row)
         both = self.__dataframe_clone__(topic)
         self._registry.register_root(both)
-        stage = TableJoin(both, SetAside("unmatched", self, step), is_left=how == "left")
+        kept_ms = compaction_lag_ms(table._inputs())
+        stage = TableJoin(both, SetAside("unmatched", self, step), kept_ms, is_left=how == "left")
         stage.tables = frozenset(topology.inputs_of(table.topics))
         stage.row_stages = topology.stages_before(table.stream, table.topics)
         topology.tables |= stage.tables
@@ -158,7 +161,9 @@ class Frame(StreamingDataFrame):
             queue = EventQueue(self.__dataframe_clone__(stream=self.stream), f"{step}-events")
             queue.row_stages = self._topology.stages_before(right.stream, right.topics)
             left = self._followed_by(queue)
-        pairs = AsOfJoin("left", lambda *pair: pair, grace_ms, name).join(left, right)
+        join = AsOfJoin("left", lambda *pair: pair, grace_ms, name)
+        pairs = join.join(left, right)
+        right._sweep(join, left)
         joined: Frame = pairs.apply(merge, expand=True, metadata=True)
         return joined
 
@@ -175,6 +180,9 @@ class Frame(StreamingDataFrame):
         """Pair the records of co-partitioned topics that have equal keys and close timestamps."""
         join = UnorderedIntervalJoin(how, on_merge, grace_ms, name, backward_ms, forward_ms)
         joined: Frame = join.join(self, right)
+        reach_ms = max(join._backward_ms, join._forward_ms)
+        self._sweep(join, right, reach_ms)
+        right._sweep(join, self, reach_ms)
         return joined
 
     def group_by(self, *arguments: Any, **settings: Any) -> Frame:
@@ -205,6 +213,20 @@ class Frame(StreamingDataFrame):
         self._topology.add_stage(stage)
         frame: Frame = self.__dataframe_clone__(stream=self.stream.add_function(stage))
         return frame
+
+    def _inputs(self) -> list[Topic]:
+        """Return the topics that feed this stream, and that the application does not write."""
+        return [self._topic_manager.topics[name] for name in self._topology.inputs_of(self.topics)]
+
+    def _sweep(self, join: Any, partners: Frame, reach_ms: int = 0) -> None:
+        """Make a join forget the records of this stream that compaction removes from its input."""
+        inputs = self._inputs()
+        if any(map(has_rows, inputs)):
+            kept_ms = compaction_lag_ms(inputs, join._grace_ms) + reach_ms
+            frame = self.__dataframe_clone__(stream=self.stream)
+            stage = SweepStage(frame, join._store_name, kept_ms)
+            stage.row_stages = self._topology.stages_before(partners.stream, partners.topics)
+            self._topology.add_stage(stage)
 
     def _is_read_in_order(self) -> bool:
         """Return whether the records come straight from input topics, which Quix merges by time."""

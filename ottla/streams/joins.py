@@ -12,8 +12,7 @@ from __future__ import annotations
 
 import json
 import time
-from datetime import timedelta
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from quixstreams.context import copy_context, message_context, set_message_context
@@ -23,6 +22,7 @@ from quixstreams.models import TopicManager
 from quixstreams.models.messagecontext import MessageContext
 
 from ottla.streams.join_keys import JoinKey
+from ottla.streams.old_rows import Sweep
 from ottla.streams.progress import Watermark
 from ottla.streams.set_aside import SetAside
 from ottla.streams.stages import (
@@ -34,9 +34,6 @@ from ottla.streams.stages import (
     origin,
     set_origin,
 )
-
-VERSIONS_KEPT_MS: Final = timedelta(days=7) // timedelta(milliseconds=1)
-"""How long a replaced version of a row is kept for older events; a topic's default retention."""
 
 
 class Packed(msgspec.Struct, array_like=True):
@@ -69,6 +66,7 @@ class _Memory(msgspec.Struct):
     """How far events have left the queue."""
     next_results: tuple[int, Watermark] | None = None
     """A position in the queue, and what ``results`` becomes when the head reaches it."""
+    sweep: Sweep = msgspec.field(default_factory=Sweep)
 
 
 class EventQueue(Stage[_Memory]):
@@ -146,8 +144,12 @@ class EventQueue(Stage[_Memory]):
 class TableJoin(EventQueue):
     """Pairs each event with its row. A version of a row is stored as a window of a millisecond."""
 
-    def __init__(self, frame: StreamingDataFrame, unmatched: SetAside, *, is_left: bool) -> None:
+    def __init__(
+        self, frame: StreamingDataFrame, unmatched: SetAside, kept_ms: int, *, is_left: bool
+    ) -> None:
+        """Keep a replaced version of a row for ``kept_ms``, for events that are older."""
         super().__init__(frame, "rows")
+        self._kept_ms = kept_ms
         self._unmatched = unmatched
         self._is_left = is_left
 
@@ -165,11 +167,11 @@ class TableJoin(EventQueue):
         # The order of a row's changes counts, even if the clocks of their producers differ.
         since_ms = max(packed.timestamp_ms, versions.get_latest_timestamp())
         versions.update_window(since_ms, since_ms + 1, packed.value.decode(), since_ms)
-        old = list(
-            versions.iter_windows(start_to_ms=self.watermark.timestamp_ms - VERSIONS_KEPT_MS)
-        )
-        for bounds, _, _ in old[:-1]:
-            versions.delete_window(*bounds)
+
+    def _pass_on_due(self, memory: _Memory, deadline_s: float) -> Watermark | None:
+        passed_ms, tombstone = memory.results.timestamp_ms, _pack(None).decode()
+        memory.sweep.advance(self._transaction(), passed_ms, self._kept_ms, tombstone)
+        return super()._pass_on_due(memory, deadline_s)
 
     def _columns(self) -> list[str]:
         columns: list[str] = self._transaction().get(b"columns", default=[], **OWN_STATE)

@@ -43,7 +43,7 @@ _log = logging.getLogger(__name__)
 
 LOOK_EVERY_S: Final = 1.0
 WARN_AFTER_S: Final = 30.0
-_ANSWER_TIMEOUT_S: Final = 10.0
+ANSWER_TIMEOUT_S: Final = 10.0
 
 Offsets = dict[tuple[str, int], int]
 
@@ -104,8 +104,7 @@ class Progress:
 
     def _run(self) -> None:
         admin = AdminClient(self._connection)
-        # One record is enough to see that a partition has some left.
-        consumer = self._consumer({"fetch.message.max.bytes": 1024, "fetch.wait.max.ms": 10})
+        consumer = probing_consumer(self._connection, self._group)
         with closing(consumer), closing(self._consumer({})) as announcements:
             if self._inputs.watermarks is not None:
                 # Earlier announcements may be from before the application was rewound.
@@ -117,17 +116,7 @@ class Progress:
                     self._report(f"the progress cannot be determined: {error.args[0].str()}")
 
     def _consumer(self, settings: Mapping[str, int]) -> Consumer:
-        return Consumer(
-            {
-                **self._connection,
-                **RESPONSE_LIMIT,
-                **settings,
-                "group.id": self._group,  # whose offsets are asked for; it does not join
-                "enable.auto.commit": False,
-                "auto.offset.reset": "earliest",  # where records were deleted before they were read
-                "enable.partition.eof": True,
-            }
-        )
+        return _consumer(self._connection, self._group, settings)
 
     def _look(self, admin: AdminClient, consumer: Consumer, announcements: Consumer) -> None:
         began_ms = time.time_ns() // 1_000_000
@@ -166,17 +155,17 @@ class Progress:
 
     def _wait_for(self, admin: AdminClient, consumer: Consumer, topic: str, size: int) -> bool:
         """Return when all that the topic has now is processed; ``False``: stopped before."""
-        left = _ends(admin, topic, size)
+        left = end_offsets(admin, topic, size)
         while left:
             asked = [TopicPartition(*partition) for partition in left]
             committed = {
                 (each.topic, each.partition): each.offset
-                for each in consumer.committed(asked, timeout=_ANSWER_TIMEOUT_S)
+                for each in consumer.committed(asked, timeout=ANSWER_TIMEOUT_S)
             }
             left = {each: end for each, end in left.items() if committed[each] < end}
             if self._inputs.skips_backlog:
                 left = {each: end for each, end in left.items() if committed[each] >= 0}
-            left = _with_records(consumer, left, committed)
+            left = with_records(consumer, left, committed)
             if left:
                 self._report(f"partition {min(left)[1]} of {topic} has unprocessed records")
                 if self._stopping.wait(LOOK_EVERY_S / 2):
@@ -189,12 +178,31 @@ class Progress:
             _log.warning("windows and joins are waiting, because %s", obstacle)
 
 
+def _consumer(connection: Mapping[str, Any], group: str, settings: Mapping[str, int]) -> Consumer:
+    return Consumer(
+        {
+            **connection,
+            **RESPONSE_LIMIT,
+            **settings,
+            "group.id": group,  # whose offsets are asked for; it does not join
+            "enable.auto.commit": False,
+            "auto.offset.reset": "earliest",  # where records were deleted before they were read
+            "enable.partition.eof": True,
+        }
+    )
+
+
+def probing_consumer(connection: Mapping[str, Any], group: str) -> Consumer:
+    """Return a consumer that fetches little: one record shows that a partition has some left."""
+    return _consumer(connection, group, {"fetch.message.max.bytes": 1024, "fetch.wait.max.ms": 10})
+
+
 def _has_record(admin: AdminClient, consumer: Consumer, topic: str, size: int) -> bool:
     """Return whether a topic has a committed record."""
-    unseen = set(_ends(admin, topic, size))
+    unseen = set(end_offsets(admin, topic, size))
     consumer.assign([TopicPartition(*each, OFFSET_BEGINNING) for each in unseen])
     try:
-        while unseen and (message := consumer.poll(_ANSWER_TIMEOUT_S)):
+        while unseen and (message := consumer.poll(ANSWER_TIMEOUT_S)):
             if not _is_end(message):
                 return True
             unseen.discard((topic, message.partition()))
@@ -205,15 +213,15 @@ def _has_record(admin: AdminClient, consumer: Consumer, topic: str, size: int) -
 
 def _descriptions(admin: AdminClient, consumer: Consumer) -> list[tuple[bytes, bytes | None]]:
     """Return the keys and values with which connectors have described their tables."""
-    error = admin.list_topics(TABLES_TOPIC, timeout=_ANSWER_TIMEOUT_S).topics[TABLES_TOPIC].error
+    error = admin.list_topics(TABLES_TOPIC, timeout=ANSWER_TIMEOUT_S).topics[TABLES_TOPIC].error
     if error is not None and error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
         return []
     if error is not None:
         raise KafkaException(KafkaError(error.code(), f"{TABLES_TOPIC}: {error.str()}"))
-    end = _ends(admin, TABLES_TOPIC, 1).get((TABLES_TOPIC, 0), 0)
+    end = end_offsets(admin, TABLES_TOPIC, 1).get((TABLES_TOPIC, 0), 0)
     consumer.assign([TopicPartition(TABLES_TOPIC, 0, OFFSET_BEGINNING)])
     pairs = []
-    while message := consumer.poll(_ANSWER_TIMEOUT_S):
+    while message := consumer.poll(ANSWER_TIMEOUT_S):
         if not _is_end(message):
             pairs.append((message.key(), message.value()))
         elif message.offset() >= end:
@@ -229,26 +237,26 @@ def _is_end(message: Message) -> bool:
     return error is not None
 
 
-def _ends(admin: AdminClient, topic: str, size: int) -> Offsets:
+def end_offsets(admin: AdminClient, topic: str, size: int) -> Offsets:
     """Return where the partitions end that have had records, open transactions included."""
     asked = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(size)}
     answers = admin.list_offsets(
         asked,
         isolation_level=IsolationLevel.READ_UNCOMMITTED,
-        request_timeout=_ANSWER_TIMEOUT_S,
+        request_timeout=ANSWER_TIMEOUT_S,
     )
     ends = {(topic, each.partition): answer.result().offset for each, answer in answers.items()}
     return {partition: end for partition, end in ends.items() if end > 0}
 
 
-def _with_records(consumer: Consumer, ends: Offsets, committed: Offsets) -> Offsets:
+def with_records(consumer: Consumer, ends: Offsets, committed: Offsets) -> Offsets:
     """Return those partitions that have, or may get, a record between both offsets."""
     if not ends:
         return {}
     starts = {each: committed[each] if committed[each] >= 0 else OFFSET_BEGINNING for each in ends}
     consumer.assign([TopicPartition(*each, offset) for each, offset in starts.items()])
     left, unseen = dict(ends), set(ends)
-    deadline_s = time.monotonic() + _ANSWER_TIMEOUT_S
+    deadline_s = time.monotonic() + ANSWER_TIMEOUT_S
     while unseen and (message := consumer.poll(max(0.0, deadline_s - time.monotonic()))):
         partition = (message.topic(), message.partition())
         unseen.discard(partition)

@@ -70,7 +70,7 @@ class Stage(StreamFunction, Generic[MemoryT]):
         self.name = f"{frame.stream_id}/{store_name}"
         self.upstream: Sequence[Stage[Any]] = ()
         self.row_stages: Sequence[Stage[Any]] = ()
-        """Of a join, the stages that its rows pass through."""
+        """Of a join, the stages that its other side passes through."""
         self.announces_to: str | None = None
         """The topic for its watermarks, if it feeds another stage."""
         self.on_error: Callable[[Exception, Row, logging.Logger], bool] = lambda *_: False

@@ -2,19 +2,51 @@
 
 from __future__ import annotations
 
+import logging
 import time
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from quixstreams.models import Topic, TopicConfig, TopicManager
 from quixstreams.models.topics.exceptions import TopicNotFoundError
 
 from ottla.model.limits import BATCH_BYTES_MAX
 
+_log = logging.getLogger(__name__)
+
 _AS_THE_CLUSTER_DOES: Final = -1
 """The number of partitions or copies that a broker's settings say."""
 
 _LOOK_EVERY_S: Final = 0.2
+
+LAG_MAX_MS: Final = 7 * 86_400_000
+"""How long an application keeps deleted values if its topics set no shorter limit."""
+
+_LAG: Final = "max.compaction.lag.ms"
+
+
+def has_rows(topic: Topic) -> bool:
+    """Return whether a topic is compacted, so that the latest record of each key counts."""
+    return "compact" in topic.broker_config.extra_config.get("cleanup.policy", "")
+
+
+def compaction_lag_ms(topics: Iterable[Topic], at_most_ms: int = LAG_MAX_MS) -> int:
+    """Return how soon the strictest of these topics loses a replaced or deleted value."""
+    lags = [int(each.broker_config.extra_config[_LAG]) for each in topics if has_rows(each)]
+    return min([at_most_ms, *lags])
+
+
+def cleaning_interval_s(lag_ms: int) -> float:
+    """Return how often to look for values that must be gone after this time."""
+    return min(max(lag_ms / 2000, 1.0), 3600.0)
+
+
+def is_purged(config: TopicConfig, lag_ms: int) -> bool:
+    """Return whether retention alone would keep the records of a repartition topic too long."""
+    return not 0 <= int(config.extra_config.get("retention.ms", 0)) <= lag_ms
 
 
 class ClusterTopics(TopicManager):
@@ -22,14 +54,53 @@ class ClusterTopics(TopicManager):
 
     default_num_partitions = _AS_THE_CLUSTER_DOES
     default_replication_factor = _AS_THE_CLUSTER_DOES
+    _extra_config_imports = frozenset(
+        {*TopicManager._extra_config_imports, _LAG, "delete.retention.ms", "segment.ms"}
+    )
+
+    @property
+    def lag_ms(self) -> int:
+        """How long internal topics and state may keep a deleted value."""
+        return compaction_lag_ms(self.topics.values())
 
     def repartition_topic(self, *args: Any, config: TopicConfig, **others: Any) -> Topic:
         """Return the topic between two steps."""
-        return super().repartition_topic(*args, config=_copied(config), **others)
+        limits = self._limits_of_repartition(config)
+        return super().repartition_topic(*args, config=_copied(config, limits), **others)
 
     def changelog_topic(self, *args: Any, config: TopicConfig, **others: Any) -> Topic:
         """Return the topic with the changes of a state."""
-        return super().changelog_topic(*args, config=_copied(config), **others)
+        limits = {_LAG: self.lag_ms}
+        return super().changelog_topic(*args, config=_copied(config, limits), **others)
+
+    def tighten_internal_topics(self) -> None:
+        """Pass the limit on to internal topics that were created before it was set."""
+        for topic in self.changelog_topics_list:
+            self._lower(topic, {_LAG: self.lag_ms})
+        for topic in self.repartition_topics.values():
+            self._lower(topic, self._limits_of_repartition(topic.broker_config))
+
+    def _limits_of_repartition(self, config: TopicConfig) -> dict[str, int]:
+        """Purging removes only whole segments, so those must end in time."""
+        return {"segment.ms": self.lag_ms} if is_purged(config, self.lag_ms) else {}
+
+    def _lower(self, topic: Topic, limits: Mapping[str, int]) -> None:
+        for name, limit in limits.items():
+            if int(topic.broker_config.extra_config[name]) <= limit:
+                continue
+            entry = ConfigEntry(name, str(limit), incremental_operation=AlterConfigOpType.SET)
+            change = ConfigResource("topic", topic.name, incremental_configs=[entry])
+            admin = self._admin.admin_client
+            try:
+                admin.incremental_alter_configs([change])[change].result(self._timeout)
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                    raise
+                _log.warning(
+                    "topic %s keeps deleted values too long; set its %s to %d, or allow the "
+                    "application's user to alter its configs",
+                    *(topic.name, name, limit),
+                )
 
     def _get_or_create_broker_topic(self, topic: Topic) -> Topic:
         """Also wait until the broker that is asked knows a topic that was just made."""
@@ -55,11 +126,12 @@ def own_topic(manager: TopicManager, purpose: str, *, is_compacted: bool = False
     name = f"{purpose}__{manager._consumer_group}"
     settings = {"cleanup.policy": "compact"} if is_compacted else {}
     return manager.topics.get(name) or manager.topic(
-        name, create_config=_copied(TopicConfig(1, _AS_THE_CLUSTER_DOES, settings))
+        name, create_config=_copied(TopicConfig(1, _AS_THE_CLUSTER_DOES, settings), {})
     )
 
 
-def _copied(config: TopicConfig) -> TopicConfig:
+def _copied(config: TopicConfig, limits: Mapping[str, int]) -> TopicConfig:
     """Return the settings of an internal topic, which must take whatever passes through it."""
     settings = {"max.message.bytes": str(BATCH_BYTES_MAX), **config.extra_config}
+    settings |= {name: str(limit) for name, limit in limits.items()}
     return replace(config, replication_factor=_AS_THE_CLUSTER_DOES, extra_config=settings)

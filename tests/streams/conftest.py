@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import sys
 
@@ -57,3 +58,13 @@ def connect(tmp_path_factory):
                 yield commands
             finally:
                 worker.terminate()
+
+
+@pytest.fixture
+def site(ottla_broker, tmp_path):
+    from tests.streams.sites import Site  # noqa: PLC0415 -- needs Quix Streams
+
+    handlers = {each: signal.getsignal(each) for each in (signal.SIGINT, signal.SIGTERM)}
+    yield Site(ottla_broker, tmp_path)
+    for number, handler in handlers.items():
+        signal.signal(number, handler)

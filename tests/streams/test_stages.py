@@ -1,17 +1,9 @@
 """Windows and joins leave out no record unseen, and wait for what they need."""
 
-import json
-import signal
-import time
-from concurrent.futures import ThreadPoolExecutor
-
 import pytest
-from prometheus_client import REGISTRY
 
-from ottla.client import NewTopic
-from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.client.blocking import Producer
 from ottla.record.captured_tables import TABLES_TOPIC
-from tests.polling import wait_until
 
 pytestmark = [
     pytest.mark.streams,
@@ -21,69 +13,7 @@ pytestmark = [
 ]
 quixstreams = pytest.importorskip("quixstreams")
 
-from ottla.streams import Application  # noqa: E402
-
-OLD_MS = (int(time.time()) // 60 - 60) * 60_000
-PATIENCE_S = 90
-
-
-class Site:
-    """A broker, and applications of one group that run in this process."""
-
-    def __init__(self, broker, state):
-        self.broker, self.state = broker, state
-        self.group = f"site-{state.name[-20:]}"
-
-    def application(self, **settings):
-        return Application(
-            self.broker.kafka,
-            consumer_group=self.group,
-            state_dir=self.state,
-            loglevel="WARNING",
-            **settings,
-        )
-
-    def create(self, **partitions):
-        with Admin(self.broker.grpc) as admin:
-            admin.create_topics([NewTopic(name, partitions=n) for name, n in partitions.items()])
-
-    def send(self, topic, *records):
-        """Each record has a key, a value, and an offset from OLD_MS or None."""
-        with Producer(self.broker.grpc) as producer:
-            for key, value, offset_ms in records:
-                at_ms = None if offset_ms is None else OLD_MS + offset_ms
-                producer.send(topic, value, key=key, timestamp_ms=at_ms)
-
-    def set_aside(self, kind):
-        options = {"bootstrap_servers": self.broker.grpc, "auto_offset_reset": "earliest"}
-        with Consumer(f"{kind}__{self.group}", **options) as consumer:
-            batches = consumer.getmany(timeout_ms=10_000).values()
-        return [json.loads(record.value) for batch in batches for record in batch]
-
-    def counted(self, kind, step):
-        labels = {"application": self.group, "step": step}
-        return REGISTRY.get_sample_value(f"ottla_streams_{kind}_records_total", labels)
-
-
-@pytest.fixture
-def site(ottla_broker, tmp_path):
-    handlers = {each: signal.getsignal(each) for each in (signal.SIGINT, signal.SIGTERM)}
-    yield Site(ottla_broker, tmp_path)
-    for number, handler in handlers.items():
-        signal.signal(number, handler)
-
-
-def run_beside(app, steps):
-    """Run an application until a function has returned in another thread."""
-    with ThreadPoolExecutor(1) as pool:
-        done = pool.submit(steps)
-        done.add_done_callback(lambda _: app.stop())
-        app.run()
-        done.result()
-
-
-def soon(condition):
-    wait_until(condition, timeout_s=PATIENCE_S, interval_s=0.2)
+from tests.streams.sites import OLD_MS, run_beside, soon  # noqa: E402
 
 
 def bounds(results):
