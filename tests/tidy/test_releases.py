@@ -6,7 +6,8 @@ from ottla import __version__
 from tests.upgrade.release import LATEST, REPOSITORY
 from tests.upgrade.samples import STORED, releases_with
 
-RELEASED = re.findall(r"^## ([\d.]+) ", (REPOSITORY / "CHANGELOG.md").read_text(), re.MULTILINE)
+CHANGELOG = (REPOSITORY / "CHANGELOG.md").read_text()
+RELEASED = re.findall(r"^(?:##|\|) ([\d.]+) ", CHANGELOG, re.MULTILINE)
 STORED_BYTES_MAX = 2_000_000
 """For one release. Every clone has the samples of all releases, for ever."""
 
