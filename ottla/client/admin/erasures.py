@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from ottla.client.admin.session import SessionOwner, session_of
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest, ErasureStatus, OffsetRange
+from ottla.model.errors import OttlaError
 from ottla.v1 import erasures_pb2
 
 
@@ -73,7 +74,15 @@ async def start_erasure(admin: SessionOwner, request: ErasureRequest) -> None:
     """Send a request, which may include what a preview has found."""
     request.check()
     message = message_of(erasures_pb2.EraseRequest, request)
-    await session_of(admin).call_any(lambda broker: broker.erasures.Erase, message)
+    await session_of(admin).call_any(
+        lambda broker: broker.erasures.Erase, message, failed=_end_if_not_found
+    )
+
+
+def _end_if_not_found(error: OttlaError) -> None:
+    """The broker has caught up with the metadata, so a retry would not find the topic either."""
+    if error.status == "NOT_FOUND":
+        raise error
 
 
 def _check_is_list(**arguments: object) -> None:
