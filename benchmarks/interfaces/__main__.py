@@ -1,10 +1,13 @@
 """Time each feature through each interface, in turns with its peers; run it alone, on Linux.
 
-make bench-interfaces                             # everything, plain and secured
+make bench-interfaces                             # every row, plain and secured
+make bench-interfaces ONLY=all                    # the same, each with all rounds and the base
 make bench-interfaces ONLY=goals                  # the rows that must do more than keep their speed
 make bench-interfaces ONLY=waiting.publish,bulk   # one row, and all rows of a workload
 make bench-interfaces PEERS=base SECURITY=plain   # only beside Ottla 0.7.0, without TLS
 make bench-interfaces DOCS=1                      # also write the table of docs/benchmarks.md
+
+Without ONLY, a row that has no goal of its own gets one round, and no turn with the base.
 
 A number in parentheses says how many times as fast Ottla is. Secured means TLS, a password and
 2,000 access rules; etcd has none of them in either case.
@@ -29,8 +32,17 @@ from typing import Final
 from benchmarks import machine
 from benchmarks.compare.versions import ottla_of
 from benchmarks.interfaces import choosing, inputs
-from benchmarks.interfaces.catalogue import BASE, ETCD, KAFKA, OTTLA, RELEASE, WORKLOADS, Entrant
-from benchmarks.interfaces.report import Report, Selection, goals_table
+from benchmarks.interfaces.catalogue import (
+    BASE,
+    ETCD,
+    KAFKA,
+    OTTLA,
+    RELEASE,
+    WORKLOADS,
+    Entrant,
+    Row,
+)
+from benchmarks.interfaces.report import COLD_NOTE, Report, Selection, goals_table
 from benchmarks.interfaces.site import Run, Sites
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import page
@@ -46,6 +58,7 @@ from compat.verdict import NotAvailableError, SetupFailedError, conclude
 _MANUAL: Final = ROOT / "docs" / "benchmarks.md"
 _ROWS: Final = {f"{name}.{row.via}": row for name, each in WORKLOADS.items() for row in each.rows}
 _GROUPS: Final = {
+    "all": list(_ROWS),
     "goals": [name for name, row in _ROWS.items() if row.has_goal],
     **{name: [f"{name}.{row.via}" for row in each.rows] for name, each in WORKLOADS.items()},
 }
@@ -56,29 +69,36 @@ class _Turns:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self._rounds = options.rounds
+        self._is_brief = options.only is None
         self._systems = {OTTLA, *options.peers}
         self.failures: list[str] = []
         self.not_run: set[str] = set()
 
-    def take(self, name: str, entrants: Sequence[Entrant], sites: Sites, report: Report) -> None:
+    def take(self, name: str, rows: Sequence[Row], sites: Sites, report: Report) -> None:
         """Measure one workload. The figures of an entrant count only if its check passes."""
-        workload, running = WORKLOADS[name], {}
-        for entrant in dict.fromkeys(each for each in entrants if each.system in self._systems):
+        workload, wanted, running = WORKLOADS[name], self._rounds_by_entrant(rows), {}
+        for entrant in wanted:
             with self._attempt(name, entrant):
                 check = ExitStack()
                 measurement = workload.measure(sites[entrant.system], entrant.via)
                 running[entrant] = check.enter_context(measurement), check, []
         for number in range(self._rounds):
-            for entrant in list(running)[:: -1 if number % 2 else 1]:
+            due = [each for each in wanted if each in running and wanted[each] > number]
+            for entrant in reversed(due) if number % 2 else due:
                 with self._attempt(name, entrant):
-                    one_round, check, rounds = running.pop(entrant)
-                    if entrant.system == KAFKA and not rounds:
-                        one_round()  # so that the JVMs compile this workload's code
-                    running[entrant] = one_round, check, [*rounds, one_round()]
+                    one_round, check, rounds = running.pop(entrant)  # for good, if it fails
+                    figures = sites[entrant.system].with_compiling(one_round)
+                    running[entrant] = one_round, check, [*rounds, figures]
         for entrant, (_, check, rounds) in running.items():
             with self._attempt(name, entrant):
                 check.close()
                 report.rounds[name, entrant] = rounds
+
+    def _rounds_by_entrant(self, rows: Sequence[Row]) -> dict[Entrant, int]:
+        full = [row for row in rows if row.has_goal or not self._is_brief]
+        rounds = {each: 1 for row in rows for each in row.entrants if each.system != BASE}
+        rounds |= {each: self._rounds for row in full for each in row.entrants}
+        return {each: count for each, count in rounds.items() if each.system in self._systems}
 
     @contextmanager
     def _attempt(self, name: str, entrant: Entrant) -> Iterator[None]:
@@ -97,7 +117,9 @@ def main() -> int:
     selection: Selection = {
         name: rows
         for name, workload in WORKLOADS.items()
-        if (rows := [row for row in workload.rows if f"{name}.{row.via}" in options.only])
+        if (
+            rows := [row for row in workload.rows if f"{name}.{row.via}" in (options.only or _ROWS)]
+        )
     }
     base_title = "Ottla 0.7.0" if options.base == RELEASE else options.base
     reports = {security: Report(selection, base_title) for security in options.security}
@@ -118,17 +140,17 @@ def main() -> int:
                     sites = Sites(run, kinds, stack, is_secured=security == "secured")
                     for name, rows in selection.items():
                         say(f"{security} {name}, after {time.monotonic() - began_s:.0f} s")
-                        entrants = [each for row in rows for each in row.entrants]
-                        turns.take(name, entrants, sites, report)
+                        turns.take(name, rows, sites, report)
         finally:
             for security, report in reports.items():
                 print(f"\n## {security.title()}\n\n{report.table()}")
                 print(goals_table(report.verdicts()))
+            print(COLD_NOTE)
             print(f"{machine.describe()}; seed {options.seed}; {time.monotonic() - began_s:.0f} s")
     for failure in turns.failures:
         say(f"FAILED {failure}")
     if options.docs:
-        figures = f"{choosing.METHOD}\n{choosing.table(**reports)}\nCommit `{commit}`.\n"
+        figures = choosing.section(commit, **reports)
         _MANUAL.write_text(page.with_block(_MANUAL.read_text(), choosing.MARKER, figures))
     return conclude(has_failed=bool(turns.failures), not_run=sorted(turns.not_run))
 
@@ -148,7 +170,7 @@ def _options() -> argparse.Namespace:
     )
     add, peers, securities = parser.add_argument, [BASE, KAFKA, ETCD], ["plain", "secured"]
     rows = ", ".join([*_GROUPS, *_ROWS])
-    add("--only", type=some_of(_ROWS, _GROUPS), default=list(_ROWS), help=rows)
+    add("--only", type=some_of(_ROWS, _GROUPS), help=rows)
     add("--peers", type=some_of(peers, {"none": []}), default=peers, help="base, kafka, etcd, none")
     add("--security", type=some_of(securities, {}), default=securities, help="plain, secured")
     add("--base", default=RELEASE, help="a commit, or a directory that contains ottla/")

@@ -109,7 +109,7 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
     "waiting": Workload(
         "64 clients that each wait for one record",
         _RATE,
-        partial(records.writing, seconds=1.5, clients=64),
+        partial(records.writing, seconds=1.2, clients=64),
         rows=[
             Row("kafka", [FRANZ], over_peers=1.2),
             *_rows("publish http", FRANZ, over_base=1.2),

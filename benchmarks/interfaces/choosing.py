@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from typing import Final
 
 from benchmarks.interfaces.catalogue import AIOKAFKA, FRANZ, OTTLA, Entrant
-from benchmarks.interfaces.report import Report
+from benchmarks.interfaces.report import COLD, COLD_NOTE, Report
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.table import markdown
 
 MARKER: Final = "make bench-interfaces DOCS=1"
 
-METHOD: Final = """\
-`make bench-interfaces DOCS=1` measured these medians. The records have keys, headers, and values
-of mixed sizes, with an average of 200 bytes. The clients of Kafka's protocol, gRPC and HTTP are
-written in Go.
+_METHOD: Final = """\
+`make bench-interfaces DOCS=1` measured these figures, in one to three rounds each. The records
+have keys, headers, and values of mixed sizes, with an average of 200 bytes. The clients of Kafka's
+protocol, gRPC and HTTP are written in Go.
 
 Each of the 64 writers waits for a record's acknowledgement before it sends the next; in Python,
 they are tasks that share a producer. In bulk, four clients each send 1,000 records at a time.
@@ -44,14 +44,16 @@ _LINES: Final = {
 """An interface of Ottla or a peer, and the workload of each column."""
 
 
-def table(plain: Report, secured: Report) -> str:
+def section(commit: str, plain: Report, secured: Report) -> str:
     """Return Markdown. Raises :exc:`BenchmarkError` if a figure is missing."""
     lines = [["plain / secured", *_COLUMNS]]
     for title, (who, workloads) in _LINES.items():
         entrant = who if isinstance(who, Entrant) else Entrant(OTTLA, who)
         cells = [_cell([plain, secured], each, entrant) for each in workloads.split()]
         lines.append([title, *cells])
-    return markdown(lines)
+    table = markdown(lines)
+    note = f" {COLD_NOTE}" if COLD in table else ""
+    return f"{_METHOD}\n{table}\nCommit `{commit}`.{note}\n"
 
 
 def _cell(reports: Sequence[Report], workload: str, entrant: Entrant) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from statistics import median
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from benchmarks.interfaces.catalogue import (
     BASE,
@@ -21,6 +21,10 @@ from benchmarks.interfaces.catalogue import (
 )
 from benchmarks.load.programs import Figures
 from benchmarks.peers.table import markdown, short
+from benchmarks.peers.warmth import COMPILING_MAX
+
+COLD: Final = " †"
+COLD_NOTE: Final = "† The JVM was still compiling, so Kafka may be faster once it is warm."
 
 Selection = Mapping[str, Sequence[Row]]
 """Rows by the name of their workload."""
@@ -47,7 +51,7 @@ class Report:
     def figure(self, workload: str, entrant: Entrant, name: str = "") -> str:
         """Return the median as text; empty if it was not measured."""
         values = self._values(workload, entrant, name)
-        return short(median(values)) if values else ""
+        return short(median(values)) + self._mark(workload, entrant) if values else ""
 
     def table(self) -> str:
         """Return all rows in Markdown."""
@@ -64,12 +68,12 @@ class Report:
             for row in rows:
                 ours, base, *peers = row.entrants
                 title = f"{name}.{row.via}"
-                goals = [(base, row.over_base)]
+                goals = [(base, row.over_base)] if row.has_goal or self.rounds[name, base] else []
                 goals += [(peer, row.over_peers) for peer in peers if row.over_peers]
                 for other, least in goals:
                     ratio = self._ratio(name, ours, other)
                     goal = f"{least:g} times the speed of {self._title(other)}"
-                    measured = "" if ratio is None else f"{ratio:.2f}"
+                    measured = "" if ratio is None else f"{ratio:.2f}{self._mark(name, other)}"
                     yield Verdict(title, goal, measured, None if ratio is None else ratio >= least)
                 if row.ms_max:
                     times_ms = self._values(name, ours)
@@ -94,6 +98,10 @@ class Report:
     def _compared(self, name: str, ours: Entrant, other: Entrant) -> str:
         ratio = self._ratio(name, ours, other)
         return self.figure(name, other) + ("" if ratio is None else f" ({ratio:.2f})")
+
+    def _mark(self, workload: str, entrant: Entrant) -> str:
+        shares = self._values(workload, entrant, "compiling")
+        return COLD if shares and median(shares) > COMPILING_MAX else ""
 
     def _title(self, other: Entrant) -> str:
         return self._base_title if other.system == BASE else PEER_TITLES[other]

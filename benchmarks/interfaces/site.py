@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import math
+import operator
+import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from itertools import cycle, islice
 from pathlib import Path
 from typing import Any, Final
@@ -73,6 +76,17 @@ class Site:
     def brokers_s(self) -> float:
         """Return the brokers' CPU time."""
         return processes.cpu_s(self.system.pids)
+
+    def with_compiling(self, one_round: Callable[[], Figures]) -> Figures:
+        """Run a round, and add the share of the CPU time that JIT compilers took meanwhile."""
+
+        def clocks_s() -> tuple[float, float]:
+            loads_s = os.times().children_user + os.times().children_system
+            return processes.compiling_s(self.system.pids), self.brokers_s() + loads_s
+
+        before_s, figures = clocks_s(), one_round()
+        compiling_s, all_s = map(operator.sub, clocks_s(), before_s)
+        return figures | {"compiling": compiling_s / all_s}
 
     @contextmanager
     def topic(self, partitions: int = PARTITIONS) -> Iterator[str]:
@@ -153,13 +167,16 @@ def check_equal(written: object, read: object) -> None:
 
 
 def _warm_up(site: Site) -> None:
-    """Write single records until the JVMs are warm, or the time is over."""
+    """Write and read in bulk, then write single records until the JVMs are warm or time is over."""
     pids, end_s = site.system.pids, time.monotonic() + site.run.warm_up_s
     rates, shares = [], []
     with site.topic() as topic, processes.compilers_first(pids):
+        site.go_load(topic, "write", clients=4, batch=1_000, seconds=2)
+        site.go_load(topic, "read")
         while time.monotonic() < end_s and not warmth.is_warm(rates, shares):
-            compiling_s, brokers_s = processes.compiling_s(pids), site.brokers_s()
-            rates.append(site.go_load(topic, "write", clients=64, seconds=3)["records/s"])
-            compiling_s = processes.compiling_s(pids) - compiling_s
-            shares.append(compiling_s / (site.brokers_s() - brokers_s))
+            figures = site.with_compiling(
+                partial(site.go_load, topic, "write", clients=64, seconds=3)
+            )
+            rates.append(figures["records/s"])
+            shares.append(figures["compiling"])
             say(f"  warming up Kafka: {rates[-1]:,.0f} records/s, {shares[-1]:.0%} compiling")

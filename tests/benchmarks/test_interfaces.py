@@ -63,8 +63,16 @@ def test_goal_has_no_verdict_without_its_peer():
     assert verdicts("waiting", row, {OURS: [9], BASES: [9]}) == [("1.00", True), ("", None)]
 
 
+def test_ratio_to_a_jvm_that_was_still_compiling_is_marked():
+    report = Report({"waiting": [Row("http", [FRANZ], over_peers=1.2)]}, "the base")
+    report.rounds["waiting", OURS] = [{"records/s": 200, "compiling": 0}]
+    report.rounds["waiting", FRANZ] = [{"records/s": 100, "compiling": 0.3}]
+
+    assert list(report.verdicts())[-1].measured == "2.00 †"
+
+
 def test_whole_run_has_every_figure_of_the_manuals_table():
-    assert "| HTTP | 7 / 7 |" in choosing.table(complete_report(), complete_report())
+    assert "| HTTP | 7 / 7 |" in choosing.section("abc", complete_report(), complete_report())
 
 
 def test_manuals_table_is_not_written_if_a_figure_is_missing():
@@ -72,4 +80,4 @@ def test_manuals_table_is_not_written_if_a_figure_is_missing():
     del secured.rounds["bulk", OURS]
 
     with pytest.raises(BenchmarkError, match=r"needs bulk\.http"):
-        choosing.table(complete_report(), secured)
+        choosing.section("abc", complete_report(), secured)
