@@ -320,6 +320,10 @@ bench-tables: $(READY) ## topics to Arrow, pandas and SQL, beside confluent-kafk
 bench-mirror: $(READY) ## ottla mirror beside MirrorMaker 2, from Apache Kafka, near and far; needs root, Java and Maven; SCALE=1
 	@$(PY) -m benchmarks.mirror $(if $(SCALE),--scale $(SCALE))
 
+.PHONY: bench-erasure
+bench-erasure: $(READY) ## erases one key from a half-archived topic, beside a writer; GB=10
+	@$(PY) -m benchmarks.erasure $(if $(GB),--gb $(GB))
+
 .PHONY: bench-compare
 bench-compare: $(BENCH) ## two versions in turns; BASE=COMMIT|DIRECTORY NEW=. ONLY=waiting,lone ROUNDS=3 BASE_PYTHON= NEW_PYTHON=
 	@$(PY) -m benchmarks.compare $(SHARING) --base "$(or $(BASE),HEAD)" $(if $(NEW),--new "$(NEW)") $(if $(ONLY),--only $(ONLY)) \
