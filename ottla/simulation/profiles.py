@@ -19,6 +19,7 @@ from ottla.simulation.workloads.backups import BackupWorkload
 from ottla.simulation.workloads.crowds import CrowdWorkload
 from ottla.simulation.workloads.degraded_workload import DegradedWorkload
 from ottla.simulation.workloads.disasters import DisasterWorkload
+from ottla.simulation.workloads.erasure_workload import ErasureWorkload
 from ottla.simulation.workloads.hand_overs import HandOverWorkload, RollingRestarts
 from ottla.simulation.workloads.job_operators import (
     OperatedScheduleWorkload,
@@ -345,6 +346,24 @@ MIRROR_MISTAKES: Final = replace(
 )
 """Applications start early, run in both clusters or go back, and the blockers' advice is taken."""
 
+ERASURE: Final = replace(
+    ARCHIVE,
+    weights={**WEIGHTS, "reassignment": 6, "lost controller": 4, "long absence": 4},
+    interval_ms=(700, 3_000),  # An erasure is done only while all brokers are up.
+    duration_ms=(8_000, 14_000),
+    five_brokers=1 / 4,
+    write_caching=0.0,
+    groups=0.0,
+    transactions=0.0,
+    compaction=0.0,
+    compacts_often=True,
+    hanging_disk_drill=0.0,
+    topics_min=0,
+    topics_max=0,
+    services=((1.0, ErasureWorkload), (1.0, partial(ArchiveWorkload, deletes=0.0))),
+)
+"""Keys and ranges are erased, and all files, objects and restores are searched for them."""
+
 PROFILES: Final = {
     "usual": USUAL,
     "transactions": TRANSACTIONS,
@@ -368,5 +387,6 @@ PROFILES: Final = {
     "pairs": PAIRS,
     "mirrors": MIRRORS,
     "mirror-mistakes": MIRROR_MISTAKES,
+    "erasure": ERASURE,
 }
 """The profiles, by their names in ``ottla simulate --profile``."""

@@ -53,6 +53,7 @@ PROFILES: Final = (
     *("usual", "transactions", "groups", "compaction", "wrong-files", "voters", "queues"),
     *("restarts", "schemas", "moves", "backups", "archive", "disasters", "overload", "crowds"),
     *("keys", "clocks", "full-disks", "degraded", "pairs", "mirrors", "mirror-mistakes"),
+    "erasure",
 )
 _SERVERS_PAGE: Final = "test_servers.py or test_one_server.py"
 _LIBRDKAFKA: Final = "librdkafka,librdkafka-consumer,librdkafka-share"

@@ -31,7 +31,8 @@ def _as_seeds(context: click.Context, parameter: click.Parameter, value: str) ->
     metavar="NAME",
     help="The mix of clients and faults: usual (the default), transactions, groups, compaction, "
     "wrong-files, queues, restarts, schemas, moves, backups, voters, archive, disasters, "
-    "overload, crowds, keys, clocks, full-disks, degraded, pairs, mirrors or mirror-mistakes.",
+    "overload, crowds, keys, clocks, full-disks, degraded, pairs, mirrors, mirror-mistakes or "
+    "erasure.",
 )
 @click.option("--verbose", is_flag=True, help="Print the events of every run.")
 @click.option(

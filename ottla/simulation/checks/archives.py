@@ -283,7 +283,10 @@ class Archives:
         wanted = list(
             _written(ledger, offsets, batches) if ledger.is_unclean else _committed(ledger, offsets)
         )
-        if _contents(batches, offsets) != _contents(wanted, offsets):
+        is_as_wanted = _contents(batches, offsets) == _contents(wanted, offsets)
+        if ledger.is_erased:
+            is_as_wanted = data_of(batches).items() <= data_of(wanted).items()
+        if not is_as_wanted:
             raise Violation("ArchiveIsTheLog", f"{what} has {batches}, and not {wanted}")
 
     def _before_call(self, kind: str, name: str) -> None:

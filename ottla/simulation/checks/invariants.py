@@ -107,12 +107,19 @@ class Invariants:
                 if self.image.topics.get(name) is not topic and name != REUSED_NAME:
                     for number, partition in enumerate(topic.partitions):
                         self._partition_changed(topic, number, partition)
+            self._note_erasures(image)
             self.demotions.image_changed(self.image, image)
             if self.archives is not None:
                 self.archives.image_changed(self.image, image, self.ledgers)
             if self._lifetimes is not None:
                 self._lifetimes.image_changed(image)
             self.image = image
+
+    def _note_erasures(self, image: ClusterImage) -> None:
+        for erasure in image.erasures[len(self.image.erasures) :]:
+            for reach in erasure.topics:
+                for each in reach.partitions:
+                    self.ledger(TopicPartition(reach.name, each.partition)).is_erased = True
 
     def _partition_changed(self, topic: TopicImage, number: int, partition: PartitionImage) -> None:
         ledger = self.ledger(TopicPartition(topic.name, number))
@@ -303,7 +310,7 @@ class Invariants:
         ledger.check_table(broker, log, batches)
         if self._lifetimes is not None:
             self._lifetimes.check_start(ledger, log.log_start_offset, f"{log} on broker {broker}")
-            if ledger.is_compacted and ledger.is_whole(log):
+            if ledger.is_compacted and not ledger.is_erased and ledger.is_whole(log):
                 self._lifetimes.check_compaction(ledger, broker, batches)
 
     def truncated(

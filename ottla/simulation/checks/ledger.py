@@ -44,6 +44,9 @@ class Written(NamedTuple):
 class Ledger:
     """One partition."""
 
+    is_erased = False
+    """Whether an erasure reaches it. Then :mod:`.erasures` judges which records it has."""
+
     def __init__(self, topic_partition: TopicPartition) -> None:
         """Know of nothing."""
         self.topic_partition = topic_partition
@@ -156,21 +159,30 @@ class Ledger:
             self._originals[place] = with_header(header, bytes(batch.records))
 
     def copy(self, broker: BrokerId, batch: RecordBatch) -> None:
-        """Learn of a batch that a follower copied; its leader may have compacted it."""
+        """Learn of a batch that a follower copied; its leader may have removed records."""
         header = batch.header
         epoch = header.partition_leader_epoch
         original = self._originals.get((header.base_offset, epoch))
-        if not self.is_compacted or (original and original.header.crc == header.crc):
+        is_rewritten = self.is_compacted or self.is_erased
+        if not is_rewritten or (original and original.header.crc == header.crc):
             self.write(broker, header.base_offset, epoch, header.next_offset, batch)
             return
         records = set(iterate_records(batch))
-        if records and (original is None or not records <= set(iterate_records(original))):
+        written = set(iterate_records(original)) if original else set()
+        if self.is_erased:
+            written |= {each._replace(value=None, headers=()) for each in written}
+        if not records <= written:
             raise Violation(
                 "LogMatching",
                 f"broker {broker} has {records} in {self.topic_partition}, which the leader of "
                 f"epoch {epoch} never wrote",
             )
         self._last_epochs[broker] = None
+
+    @property
+    def written_batches(self) -> Iterable[RecordBatch]:
+        """All batches that any leader wrote, committed or not."""
+        return self._originals.values()
 
     def original(self, base_offset: int, epoch: int) -> RecordBatch:
         """Return the batch that the leader of an epoch wrote at an offset."""
@@ -190,7 +202,7 @@ class Ledger:
         self, broker: BrokerId, log: PartitionLog, batches: Sequence[RecordBatch]
     ) -> None:
         """Compare the ``batches`` of a compacted replica that has caught up with the originals."""
-        if not self.is_compacted or not self.is_whole(log):
+        if not self.is_compacted or self.is_erased or not self.is_whole(log):
             return
         # A marker's outcome is final before it is committed. After a restart, compaction may
         # already have used it, because a snapshot of the producers has only open transactions.

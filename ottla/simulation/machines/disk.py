@@ -494,6 +494,20 @@ class SimulatedDisk:
         with self._mutex:
             return bytes(_as_file(path, self._find(path)).content)
 
+    def stored_files(self) -> Sequence[tuple[str, bytes]]:
+        """Return the path and the content of every file, even while the power is off."""
+        files: list[tuple[str, bytes]] = []
+        with self._mutex:
+            waiting: list[tuple[str, Entry]] = [("", self._top)]
+            while waiting:
+                path, entry = waiting.pop()
+                if isinstance(entry, Directory):
+                    below = entry.entries.items()
+                    waiting += ((f"{path}/{name}".lstrip("/"), each) for name, each in below)
+                else:
+                    files.append((path, bytes(entry.content)))
+        return files
+
     def make_cold(self, path: Path) -> None:
         """Drop a file from the page cache: the next :meth:`SimulatedFile.read_cached` is None."""
         with self._mutex:

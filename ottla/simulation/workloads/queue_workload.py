@@ -32,12 +32,12 @@ class QueueWorkload:
 
     fetch_records: Sequence[int] = FETCH_RECORDS
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, *, jobs_type: type[Jobs] = Jobs) -> None:
         world = plan.world
         self._plan = plan
         self._partitions = partitions_of(plan.topics)
         lock_ms, attempts_max = world.between(*LOCK_MS), world.between(2, 4)
-        self.jobs = Jobs(world, lock_ms=lock_ms, attempts_max=attempts_max)
+        self.jobs = jobs_type(world, lock_ms=lock_ms, attempts_max=attempts_max)
         self._workers: list[Application] = []
         self._is_over = False
         self.topics = [

@@ -15,6 +15,7 @@ from ottla.model.replacing import replace
 from ottla.simulation.faults.planted import in_backups as backups
 from ottla.simulation.faults.planted import in_rounds as rounds
 from ottla.simulation.faults.planted import in_voters as voters
+from ottla.simulation.faults.planted.erasure_faults import ERASURE_FAULTS
 from ottla.simulation.faults.planted.fault import SMALL, PlantedFault
 from ottla.simulation.faults.planted.in_archive import ARCHIVE_FAULTS
 from ottla.simulation.faults.planted.in_coordinators import (
@@ -498,6 +499,7 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
     ),
     **QUEUE_FAULTS,
     **KEY_FAULTS,
+    **ERASURE_FAULTS,
     **ARCHIVE_FAULTS,
     **RECOVERY_FAULTS,
     **LIFETIME_FAULTS,

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from ottla.model.ids import Offset
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import BatchBuilder
-from ottla.record.records import iterate_records
+from ottla.record.records import Record, iterate_records
 from ottla.simulation.machines.process import Process
 
 KEYS: Final = 40
@@ -39,6 +39,11 @@ class Updates(NamedTuple):
 def values_of(batch: RecordBatch) -> list[tuple[Offset, bytes]]:
     """Return the offsets and identities of the records of a batch."""
     return [
-        (Offset(record.offset), record.value or record.headers[0][1] or b"")
+        (Offset(record.offset), record.value or _first_header(record))
         for record in iterate_records(batch)
     ]
+
+
+def _first_header(record: Record) -> bytes:
+    """The tombstone that an erasure leaves has no headers."""
+    return (record.headers[0][1] if record.headers else None) or b""

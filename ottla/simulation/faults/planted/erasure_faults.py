@@ -1,0 +1,94 @@
+"""The planted faults of erasures, each with the invariant that finds it."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from ottla.backup.selection import Selection
+from ottla.broker.wiring import BrokerParts
+from ottla.cluster.api.holdings import Holdings
+from ottla.cluster.replicas.compaction.messages import ErasureJob, Job, Report
+from ottla.cluster.replicas.rounds.journal_checkpoints import JournalCheckpoints
+from ottla.model.erasures import BrokerHoldings, Erasure, Place
+from ottla.model.replacing import replace
+from ottla.simulation.faults.planted.fault import PlantedFault
+from ottla.simulation.machines.compactions import SimulatedCompactions
+from ottla.simulation.machines.machine import Machinery
+from ottla.simulation.profiles import ERASURE
+from ottla.simulation.scenario import Profile
+from ottla.simulation.workloads.erasure_backups import ErasureBackups
+from ottla.simulation.workloads.erasure_workload import ErasureWorkload
+from ottla.storage.compaction.space import AskForSpace
+
+
+class _NeverScrubs(JournalCheckpoints):
+    async def scrub(self) -> None:
+        pass
+
+
+class _OmitsArchive(Holdings):
+    async def of(self, erasure_ids: Sequence[str] = ()) -> BrokerHoldings:
+        found = await super().of(erasure_ids)
+        others = tuple(each for each in found.holdings if each.place is not Place.ARCHIVE)
+        return replace(found, holdings=others)
+
+
+class _ErasesAllKeys(SimulatedCompactions):
+    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+        if isinstance(job, ErasureJob):
+            erasures = tuple(replace(each, key_digests=b"") for each in job.erasures)
+            job = replace(job, erasures=erasures)
+        return super().run(job, ask)
+
+
+class _IgnoresLaterErasures(Selection):
+    def add_erasures(self, erasures: Iterable[Erasure]) -> None:
+        pass
+
+
+class _ForgetfulRestores(ErasureBackups):
+    selection_type = _IgnoresLaterErasures
+
+
+def _never_scrub(parts: BrokerParts) -> None:
+    parts.rounds.logs.checkpoints.__class__ = _NeverScrubs
+
+
+def _omit_archive(parts: BrokerParts) -> None:
+    parts.holdings.__class__ = _OmitsArchive
+
+
+def _erase_all_keys(parts: BrokerParts) -> None:
+    parts.compactor.compactions.__class__ = _ErasesAllKeys
+
+
+def _with(plant: Callable[[BrokerParts], None]) -> Profile:
+    return replace(ERASURE, machinery=Machinery(plant=plant))
+
+
+_FORGETFUL: Final = partial(ErasureWorkload, backups=1.0, backups_type=_ForgetfulRestores)
+
+ERASURE_FAULTS: Final[Mapping[str, PlantedFault]] = {
+    "erased-in-journal": PlantedFault(
+        what="an erasure is reported as done while the journal has its records",
+        profile=_with(_never_scrub),
+        found_by=frozenset({"ErasedIsGone: journal"}),
+    ),
+    "erased-in-archive": PlantedFault(
+        what="an erasure is reported as done while the archive has its records",
+        profile=_with(_omit_archive),
+        found_by=frozenset({"ErasedIsGone: of the archive", "ErasedIsNotServed"}),
+    ),
+    "erased-too-much": PlantedFault(
+        what="an erasure of keys removes the records of other keys too",
+        profile=_with(_erase_all_keys),
+        found_by=frozenset({"OthersAreUnchanged"}),
+    ),
+    "erased-in-restore": PlantedFault(
+        what="a restore applies only the erasures that are older than its backup",
+        profile=replace(ERASURE, services=((1.0, _FORGETFUL),)),
+        found_by=frozenset({"RestoreKeepsErased"}),
+    ),
+}
