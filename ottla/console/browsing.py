@@ -21,11 +21,13 @@ from __future__ import annotations
 import asyncio
 import math
 import time
+from bisect import bisect_left, bisect_right
 from collections import defaultdict, deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from itertools import accumulate, islice
+from itertools import accumulate, chain, islice
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ottla.client.admin.logs import Logs
@@ -37,7 +39,7 @@ from ottla.console.pace import Pacer
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
-from ottla.record.batch import RecordBatch
+from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.filters import RecordFilter
 from ottla.record.records import Record, iterate_records, record_bytes
 
@@ -48,6 +50,9 @@ LOOK_S: Final = 1.5
 
 RECORDS_AT_ONCE: Final = 500
 """Decoded and matched in one turn: a few milliseconds."""
+
+GROUP_BYTES: Final = 16 * KIB
+"""Small batches are searched in groups of this size, because many producers send single records."""
 
 BLOCK_RECORDS: Final = 500
 """The offsets per partition in the first block of a backward search."""
@@ -67,6 +72,7 @@ EMPTY_FETCH_PAUSE_S: Final = 0.1
 
 Places = Mapping[TopicPartition, int]
 
+_BASE_OFFSET: Final = attrgetter("header.base_offset")
 _ENDED: Final = "ended"
 """A transaction that was either committed or aborted."""
 
@@ -258,24 +264,17 @@ class _Search:
                 raise RequestTimedOutError(f"the broker sent no records of {each} at {at}; retry")
 
     async def _has_enough_in(self, each: TopicPartition, piece: Piece) -> bool:
-        wanted, is_decoding = self._question.filter, self._decoding is not None
+        batches = piece.batches[: bisect_left(piece.batches, self._ends[each], key=_BASE_OFFSET)]
+        if self._floor is not None and batches and _BASE_OFFSET(batches[0]) < self.positions[each]:
+            # The batch is decoded anyway; the next block need not decode it again.
+            begin = max(self._floor[each], _BASE_OFFSET(batches[0]))
+            self.begins[each] = self.positions[each] = begin
         began_s = time.perf_counter()
-        for batch in piece.batches:
-            header = batch.header
-            if header.base_offset >= self._ends[each]:
-                break
-            self.bytes_read += len(batch.view)
-            if self._floor is not None and header.base_offset < self.positions[each]:
-                # The batch is decoded anyway; the next block need not decode it again.
-                begin = max(self._floor[each], header.base_offset)
-                self.begins[each] = self.positions[each] = begin
-            may_match = not header.is_control and (
-                not wanted or wanted.may_be_in(record_bytes(batch), decoding=is_decoding)
-            )
+        for candidates, next_offset in self._candidates_in(batches):
             await self._pacer.worked(time.perf_counter() - began_s)
-            if may_match and await self._has_enough(each, batch, piece.last_stable_offset):
+            if await self._has_enough(each, candidates, piece.last_stable_offset):
                 return True
-            self.positions[each] = max(self.positions[each], header.next_offset)
+            self.positions[each] = max(self.positions[each], next_offset)
             if time.monotonic() > self._deadline_s:
                 return True
             began_s = time.perf_counter()
@@ -283,18 +282,46 @@ class _Search:
         self.positions[each] = max(self.positions[each], piece.next_offset)
         return False
 
-    async def _has_enough(self, each: TopicPartition, batch: RecordBatch, stable: int) -> bool:
-        """Look through a batch, some records at a time: the event loop is shared."""
+    def _candidates_in(
+        self, batches: Sequence[RecordBatch]
+    ) -> Iterator[tuple[Sequence[RecordBatch], int]]:
+        """Yield the batches that may have a match, in groups, with the offset after each group.
+
+        While most records match, a look at the bytes of their batches would only repeat the work.
+        """
+        wanted, is_decoding = self._question.filter, self._decoding is not None
+        is_filtered, is_dense = bool(wanted), False
+        candidates, group_bytes, group_records = list[RecordBatch](), 0, 0
+        for batch in batches:
+            self.bytes_read += len(batch.view)
+            header, payload = batch.header, record_bytes(batch) if is_filtered else b""
+            if not header.is_control and (
+                is_dense or not is_filtered or wanted.may_be_in(payload, decoding=is_decoding)
+            ):
+                candidates.append(batch)
+            group_bytes += HEADER_BYTES + len(payload)
+            group_records += header.record_count
+            if group_bytes >= GROUP_BYTES or not is_filtered or batch is batches[-1]:
+                matched_before = self.matched
+                yield candidates, header.next_offset
+                is_dense = self.matched - matched_before > group_records / 2
+                candidates, group_bytes, group_records = [], 0, 0
+
+    async def _has_enough(
+        self, each: TopicPartition, batches: Sequence[RecordBatch], stable: int
+    ) -> bool:
+        """Look through batches, some records at a time: the event loop is shared."""
         wanted, begin, end = self._question.filter, self.positions[each], self._ends[each]
 
         def keep(record: Record) -> bool:
             """Keep a match, and return whether there are enough."""
             self.matched += 1
             if self._question.records_max:
+                batch = batches[bisect_right(batches, record.offset, key=_BASE_OFFSET) - 1]
                 self._keep(Row(each, record, self._fate(batch, record.offset, stable)))
             return self.matched == self._records_max
 
-        began_s, records = time.perf_counter(), iterate_records(batch)
+        began_s, records = time.perf_counter(), chain.from_iterable(map(iterate_records, batches))
         while some := list(islice(records, RECORDS_AT_ONCE)):
             inside = [record for record in some if begin <= record.offset < end]
             if self._decoding is not None and has_frames(inside):

@@ -73,6 +73,19 @@ async def test_search_of_50_000_records_takes_under_two_seconds_of_cpu(site, beg
     assert (f">{matches:,} records match." if matches else "No record matches") in page.text
 
 
+@pytest.mark.parametrize("begin", ["", "start"])
+async def test_search_of_single_record_batches_lists_each_match_once(site, begin):
+    topic, hits = await site.topic(), [*range(100), *range(105, 300, 7)]
+    async with Producer(site.address, linger_ms=0) as producer:
+        for offset in range(300):
+            await producer.send_and_wait(topic, (b"hit" if offset in hits else b"miss").ljust(300))
+
+    page = await site.get(f"/topics/{topic}/records", find="hit", **{"from": begin})
+
+    assert f">{len(hits)} records match. 300 of 300" in page.text
+    assert await all_offsets(site, page) == sorted(hits, reverse=not begin)
+
+
 async def test_pages_of_a_search_count_back_from_the_same_moment(site):
     topic, hour_ms = await site.topic(), 3_600_000
     began_ms = time.time_ns() // 1_000_000 - hour_ms
