@@ -6,22 +6,18 @@ from ottla.record.erasing import key_digests
 from tests.batches import TIMESTAMP_MS
 
 
-def erasure_of(
-    erasure_id, topic, keys=(), *, end_offset, start_offset=0, is_compacted=False, **fields
-):
+def erasure_of(erasure_id, topic, keys=(), *, end_offset, start_offset=0, leader_epoch=0, **fields):
     """Return an erasure of the same offsets in each partition of a topic's image."""
     partitions = tuple(
         PartitionReach(
             partition=number,
-            leader_epoch=each.leader_epoch,
+            leader_epoch=max(leader_epoch, each.leader_epoch),
             start_offset=start_offset,
             end_offset=end_offset,
         )
         for number, each in enumerate(topic.partitions)
     )
-    reach = TopicReach(
-        topic_id=topic.topic_id, name=topic.name, partitions=partitions, is_compacted=is_compacted
-    )
+    reach = TopicReach(topic_id=topic.topic_id, name=topic.name, partitions=partitions)
     salt = bytes(SALT_BYTES) if keys else b""
     digests = key_digests(keys, salt)
     return Erasure(erasure_id=erasure_id, topics=(reach,), salt=salt, key_digests=digests, **fields)

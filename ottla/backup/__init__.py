@@ -10,4 +10,6 @@ Read in this order:
   on the second.
 * ``archive_selection.py`` presents an archive as a backup, and ``maintenance.py`` verifies and
   prunes.
+* ``erasures.py`` lets restores apply later erasures, and ``erased_copies.py`` finds the backups
+  that still have erased records.
 """

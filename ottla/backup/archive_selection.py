@@ -92,6 +92,8 @@ class ArchiveSelection(Selection):
             self._registry or EMPTY_REGISTRY,
             {each.name: list(map(self._last_epoch, each.partitions)) for each in self.topics},
         )
+        self._unreadable_erasures: list[str] = []
+        self.add_erasures(source.erasures(self._unreadable_erasures))
 
     # --- Topics ---
 
@@ -252,6 +254,8 @@ class ArchiveSelection(Selection):
         yield from self._left_over
         yield from self._description_warnings()
         yield from self._schema_warnings()
+        for reason in self._unreadable_erasures[:1]:
+            yield f"erased records may return, because the erasures cannot be read: {reason}"
         yield from self._expiry_warnings(now_ms)
         if self.until_ms is not None:
             yield "with --until, each partition ends before its first record with a later timestamp"

@@ -21,6 +21,7 @@ from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import FORMAT_FILE, BackupStore
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, DamagedObjectError, Survey
 from ottla.model.archive import Archive, ArchiveEntry
+from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.registry import Registry
 from ottla.model.wording import as_time, named
@@ -28,6 +29,7 @@ from ottla.record.checksum import crc32c
 from ottla.runtime.threaded_store import AwaitedStore
 from ottla.storage.chunks.description import (
     DESCRIPTION_FOLDERS,
+    ERASURES,
     SCHEMAS,
     TOPICS,
     Description,
@@ -101,6 +103,15 @@ class ArchiveSource:
             if (body := self._read_either(name, verified, [])) is not None:
                 return decode_metadata(body).image.registry
         return None
+
+    def erasures(self, problems: list[str]) -> tuple[Erasure, ...]:
+        """Return the newest erasures that can be read, and add why newer ones cannot."""
+        writers = () if self.description is None else self.description.brokers.values()
+        for name in self._names(ERASURES):
+            is_own = name.writer in writers or not self._is_shared
+            if is_own and (body := self._read_either(name, verified, problems)) is not None:
+                return decode_metadata(body).image.erasures
+        return ()
 
     def is_deleted(self, topic_id: TopicId) -> bool:
         """Whether the cluster has deleted a topic. Older copies of its disks keep unknown ones."""
@@ -206,6 +217,12 @@ def archive_directories(store: BackupStore) -> list[str]:
     prefixes = [name[:-1] for name in names if _CLUSTER_DIRECTORY.fullmatch(name)]
     is_one = "identity" in names or any(f"{folder}/" in names for folder in DESCRIPTION_FOLDERS)
     return prefixes or [""] * is_one
+
+
+def archived_erasures(store: BackupStore, cluster_id: str) -> tuple[Erasure, ...]:
+    """Return the erasures of a cluster, if it has had its archive in this store."""
+    prefixes = [each for each in archive_directories(store) if each.startswith(f"{cluster_id}-")]
+    return max((ArchiveSource(store, it).erasures([]) for it in prefixes), key=len, default=())
 
 
 def find_archive(store: BackupStore, cluster: str = "") -> ArchiveSource:

@@ -30,6 +30,7 @@ from ottla.backup.attempt import Attempt
 from ottla.backup.chunks import BackupFiles
 from ottla.backup.copying import Copied, PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Counted, Cutter, LogId, Metadata
+from ottla.backup.erasures import put_erasures
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.backup.maintenance import Advance
@@ -112,6 +113,7 @@ class Capture:
             attempt.store.interruptible(),
         ):
             previous = await files.run(partial(attempt.begin, metadata.image.cluster_id))
+            await files.run(partial(put_erasures, attempt.store, metadata.image.erasures))
             for topic in previous.topics if previous and not full else ():
                 self._copies |= {(topic.topic_id, n): p for n, p in enumerate(topic.partitions)}
             established = previous.topics if previous else metadata.topics()
@@ -217,6 +219,8 @@ class Capture:
             offsets=cut.offsets.get(partition, range(0)),
             previous=self._copies.get(cut.metadata.log_of(partition)),
             counted=cut.counts.get(partition),
+            topic_id=cut.metadata.image.topics[partition.topic].topic_id,
+            erasures=cut.metadata.image.erasures,
         )
 
     def _copier(self, wanted: Wanted, files: BackupFiles) -> PartitionCopier:
@@ -228,6 +232,7 @@ class Capture:
             log in self._extendable
             and previous is not None
             and previous.leader_epoch == wanted.image.leader_epoch
+            and previous.erasures_applied == len(wanted.erasures)
             and offsets.start <= previous.end_offset <= offsets.stop
         )
 

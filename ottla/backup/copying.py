@@ -12,6 +12,9 @@ A chunk of the previous backup is reused if all of this holds; otherwise its off
   Such a chunk may lack the first records of a batch, which is then copied whole.
 * Its file exists, has the right size, and is not marked as damaged.
 
+No copy has records of the erasures in its cut's metadata, even if the log still has them. So after
+an erasure, the chunks in its reach are read once, and those with a match are stored again.
+
 A copy from an earlier round of the same backup is instead *extended*: all its chunks stay, and only
 the later offsets are fetched. A log then loses nothing that the backup needs, unless it loses its
 newest records.
@@ -41,10 +44,12 @@ from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Gap, PartitionBackup
 from ottla.backup.reading import LogReader, Patience, UnreadableError
+from ottla.model.erasures import Erasure
 from ottla.model.errors import CorruptMessageError
-from ottla.model.ids import TopicPartition
+from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
+from ottla.record.erasing import Eraser
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, LastBatch
 from ottla.storage.chunks.writer import ChunkWriter, identity_of
@@ -63,6 +68,9 @@ class Wanted(Struct, frozen=True, kw_only=True):
     offsets: range
     previous: PartitionBackup | None
     counted: Counted | None
+    topic_id: TopicId
+    erasures: Sequence[Erasure]
+    """All of the cluster's."""
 
 
 class Copied(NamedTuple):
@@ -131,7 +139,7 @@ class PartitionCopier:
             start = max(start, previous.start_offset)
             end = max(start, previous.known_end_offset)
             self._last_batch = previous.last_batch
-            for chunk in self._stored(previous, start):
+            for chunk in await self._stored(previous, start):
                 await self._substitute(chunk, max(start, chunk.start_offset))
         for missing in list(_uncovered(range(start, end), self._chunks)):
             self._add_gap(missing.start, missing.stop, reason)
@@ -146,13 +154,44 @@ class PartitionCopier:
             last_batch=self._last_batch,
             gaps=tuple(self._gaps),
             leader_epoch=self._wanted.image.leader_epoch,
+            erasures_applied=len(self._wanted.erasures),
         )
+
+    def _eraser(self, *, from_offset: int, first: int = 0) -> Eraser:
+        """Return the filter of the erasures from number ``first`` on that pass an offset."""
+        log = self._wanted.topic_id, self._wanted.partition.partition
+        erasures = (
+            each
+            for each in self._wanted.erasures[first:]
+            if any(reach.end_offset > from_offset for _, reach in each.reaches(*log))
+        )
+        return Eraser(erasures, *log)
 
     # --- Reusing ---
 
-    def _stored(self, previous: PartitionBackup, start_offset: int) -> list[Chunk]:
+    async def _stored(self, previous: PartitionBackup, start_offset: int) -> list[Chunk]:
+        """Return the chunks that exist, without the records that were erased since."""
         has = self._files.attempt.has
-        return [c for c in previous.chunks if c.end_offset > start_offset and has(c.file)]
+        chunks = [c for c in previous.chunks if c.end_offset > start_offset and has(c.file)]
+        if not (eraser := self._eraser(from_offset=0, first=previous.erasures_applied)):
+            return chunks
+        erased = [await self._files.run(partial(self._erased, eraser, each)) for each in chunks]
+        return list(filter(None, erased))
+
+    def _erased(self, eraser: Eraser, chunk: Chunk) -> Chunk | None:
+        start, end = chunk.start_offset, chunk.end_offset
+        if not eraser.may_match(start, end, max_timestamp_ms=chunk.max_timestamp_ms):
+            return chunk
+        self._files.wait_for_puts()  # it may be of an earlier round
+        try:
+            content = self._files.attempt.store.read(chunk.file)
+        except DamagedBackupError:
+            return None
+        if (kept := eraser.apply_to_all(content)) is content:
+            return chunk
+        writer = ChunkWriter(self._files, range(start, end))
+        writer.add(memoryview(kept), end)
+        return writer.chunks[0]
 
     async def _reusable(self) -> list[Chunk]:
         wanted = self._wanted
@@ -160,7 +199,7 @@ class PartitionCopier:
         end_offset = wanted.counted.end_offset if wanted.counted else offsets.stop
         if previous is None or previous.known_end_offset > end_offset:
             return []
-        stored = self._stored(previous, offsets.start)
+        stored = await self._stored(previous, offsets.start)
         if not stored or not await self._has_last_batch(previous):
             return []
         self._last_batch = previous.last_batch
@@ -222,7 +261,8 @@ class PartitionCopier:
 
     async def _copy_some(self, offsets: range) -> int:
         """Copy up to the first unreadable records, and pass them; return the offset after that."""
-        writer = ChunkWriter(self._files, offsets, new_from=self._new_from)
+        eraser = self._eraser(from_offset=offsets.start)
+        writer = ChunkWriter(self._files, offsets, new_from=self._new_from, eraser=eraser)
         offset, reason = await self._fetch_into(writer, offsets)
         self._chunks += writer.chunks
         self._old_records += writer.old_records

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -127,7 +127,8 @@ class Pruner:
         self, store: BackupStore, *, keep: int, period_ms: int | None = None, thins: bool = False
     ) -> None:
         """See :func:`~ottla.backup.ages.kept_backups`."""
-        self._period_ms = period_ms
+        self.location: Final = store.location
+        self.period_ms: Final = period_ms
         self._store = store
         self._keep = keep
         self._thins = thins
@@ -136,6 +137,8 @@ class Pruner:
         """The backups that the last call kept only because later ones are incomplete."""
         self.kept_in_doubt: Sequence[int] = ()
         """Those before ``since_ms`` that it kept, because a clock may have been wrong."""
+        self.oldest_ms: int | None = None
+        """The time of the oldest backup that the last pruning has left."""
 
     def prunable(self, since_ms: int | None) -> list[int]:
         """Return the backups that are not kept, including those with a damaged manifest."""
@@ -167,6 +170,8 @@ class Pruner:
             store.remove_backups(removed)
             store.remove_files(unused)
             store.mark(cleared=unused)
+        left = (its.time_ms for each, its in self._summaries.items() if each not in removed)
+        self.oldest_ms = min(left, default=None)
         return removed
 
     def prune_once(self, since_ms: int | None, advance: Advance) -> list[int]:
@@ -180,7 +185,7 @@ class Pruner:
             known = {}
         self._summaries = known | self._read([each for each in numbers if each not in known])
         times_ms = {number: summary.time_ms for number, summary in self._summaries.items()}
-        keep, period_ms = self._keep, self._period_ms
+        keep, period_ms = self._keep, self.period_ms
         kept = kept_backups(
             times_ms, keep=keep, since_ms=since_ms, period_ms=period_ms, thins=self._thins
         )

@@ -72,6 +72,8 @@ class PartitionBackup(Struct, frozen=True, kw_only=True):
     gaps: tuple[Gap, ...] = ()
     leader_epoch: int = -1
     """At the cut; -1 before 0.5.0."""
+    erasures_applied: int = 0
+    """Its chunks have no record of the first so many of the cluster's erasures."""
 
     @property
     def known_end_offset(self) -> int:

@@ -11,6 +11,9 @@ other options, cannot join.
 The voters, the controller, moves of replicas in progress and the archive belong to the source's
 brokers, and are not restored.
 
+Erasures are restored, also later ones. New records get higher leader epochs than any erasure
+reaches, because they may take the offsets of records that the backup lacks.
+
 ``__transaction_state`` is not restored. No transaction is open in the restored logs, and a producer
 of the source cannot commit a transaction of which the backup has only a part.
 """
@@ -25,9 +28,12 @@ from msgspec import Struct
 
 from ottla import __version__
 from ottla.backup.manifest import Manifest
+from ottla.controller.decisions import Decision
+from ottla.controller.features import migrate, set_feature_level
 from ottla.controller.placement import place
+from ottla.controller.requests import SetFeatureLevel
 from ottla.controller.snapshot import decode_snapshot
-from ottla.controller.state import MetadataState
+from ottla.controller.state import MetadataState, Replay
 from ottla.model.ids import (
     NO_BROKER,
     BrokerEpoch,
@@ -36,9 +42,10 @@ from ottla.model.ids import (
     MetadataOffset,
     PartitionEpoch,
     ProducerId,
+    TopicId,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import SCHEMAS
+from ottla.model.metadata_levels import ERASURES, METADATA_FEATURE, SCHEMAS
 from ottla.model.registry import NUMBER_MAX, Registry
 from ottla.model.replacing import replace
 from ottla.storage.chunks.chunk import StoredFile
@@ -65,6 +72,24 @@ def decode_metadata(snapshot: bytes) -> MetadataState:
     return decode_snapshot(snapshot, empty=MetadataState(image=ClusterImage(cluster_id=""))).state
 
 
+def upgraded_for_erasures(state: MetadataState) -> MetadataState:
+    """Return a backup's metadata after the upgrade that came before its cluster's erasures."""
+    if state.image.metadata_level >= ERASURES:
+        return state
+    brokers = {n: replace(it, metadata_level=ERASURES) for n, it in state.image.brokers.items()}
+    state = replace(state, image=replace(state.image, brokers=brokers))
+    state = _after(state, migrate(state, broker_configs=state.image.settings_of_broker(None, {})))
+    request = SetFeatureLevel(name=METADATA_FEATURE, level=ERASURES)
+    return _after(state, set_feature_level(state, request))
+
+
+def _after(state: MetadataState, decision: Decision[str] | Decision[None]) -> MetadataState:
+    replay = Replay(state)
+    for record in decision.records:
+        replay.record(record)
+    return replay.state(metadata_offset=state.image.metadata_offset, version=state.version)
+
+
 def restored_metadata(
     source: MetadataState,
     manifest: Manifest,
@@ -83,6 +108,7 @@ def restored_metadata(
         sorted((name, sorted(its.items())) for name, its in configs.items()),
         # Another version might cut other objects from the same records.
         *(() if archive_location is None else (archive_location, __version__)),
+        *(each.erasure_id for each in image.erasures),
     )
     cluster_id = uuid5(_NAMESPACE, repr(options))
     version = source.version + 1
@@ -101,11 +127,15 @@ def restored_metadata(
         )
         for broker_id in sorted(layout.brokers)
     }
-    topics = {}
+    topics, erased_epochs = {}, _erased_epochs(image)
     for rotation, backup in enumerate(manifest.topics):
         topic = image.topics[backup.name]
         topic = replace(topic, partitions=topic.partitions[: len(backup.partitions)])
-        partitions = map(_stopped, topic.partitions, _replicas(topic, image, brokers, rotation))
+        replicas = _replicas(topic, image, brokers, rotation)
+        partitions = (
+            _stopped(each, replicas[number], erased_epochs.get((topic.topic_id, number), 0))
+            for number, each in enumerate(topic.partitions)
+        )
         topics[topic.name] = replace(topic, partitions=(*partitions,), configs=configs[topic.name])
     restored = ClusterImage(
         cluster_id=uuid_to_text(cluster_id),
@@ -124,6 +154,7 @@ def restored_metadata(
         user_credentials=image.user_credentials,
         data_protection=image.data_protection,
         registry=_restored_registry(image),
+        erasures=image.erasures,
         metadata_level=image.metadata_level,
     )
     next_producer_id = ProducerId(source.next_producer_id + PRODUCER_IDS_SKIPPED)
@@ -165,12 +196,25 @@ def _replicas(
     )
 
 
-def _stopped(source: PartitionImage, replicas: tuple[BrokerId, ...]) -> PartitionImage:
+def _erased_epochs(image: ClusterImage) -> dict[tuple[TopicId, int], int]:
+    """Return the last leader epoch that an erasure reaches, by partition."""
+    reached = sorted(
+        (reach.leader_epoch, topic.topic_id, reach.partition)
+        for erasure in image.erasures
+        for topic in erasure.topics
+        for reach in topic.partitions
+    )
+    return {(topic_id, number): epoch for epoch, topic_id, number in reached}
+
+
+def _stopped(
+    source: PartitionImage, replicas: tuple[BrokerId, ...], erased_epoch: int
+) -> PartitionImage:
     return PartitionImage(
         replicas=replicas,
         in_sync_replicas=replicas,
         eligible_leader_replicas=(),
         leader=NO_BROKER,
-        leader_epoch=LeaderEpoch(source.leader_epoch + 1),
+        leader_epoch=LeaderEpoch(max(source.leader_epoch, erased_epoch) + 1),
         partition_epoch=PartitionEpoch(source.partition_epoch + 1),
     )

@@ -26,7 +26,12 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import PartitionBackup, TopicBackup
 from ottla.backup.selection import Selection
 from ottla.cluster.replicas.archive.cutting import PUTS_AT_ONCE, GatheredChunks
-from ottla.cluster.replicas.archive.describing import described_cluster, schema_pieces, topic_lines
+from ottla.cluster.replicas.archive.describing import (
+    described_cluster,
+    erasure_pieces,
+    schema_pieces,
+    topic_lines,
+)
 from ottla.cluster.replicas.archive.objects import IDENTITY
 from ottla.model.archive import (
     ARCHIVED_EPOCHS_MAX,
@@ -44,6 +49,7 @@ from ottla.record.batch import RecordBatch
 from ottla.runtime.objects import BlockingStore, Content
 from ottla.storage.chunks.batches import contiguous
 from ottla.storage.chunks.description import (
+    ERASURES,
     SCHEMAS,
     TOPICS,
     DescriptionName,
@@ -161,6 +167,8 @@ class ArchiveWriter:
             SCHEMAS: with_checksum(schema_pieces(image.registry)),
             TOPICS: with_checksum([json_line(cluster), *topic_lines(image, cluster.defaults)]),
         }
+        if image.erasures:
+            contents[ERASURES] = with_checksum(erasure_pieces(image.erasures))
         writer = min(cluster.brokers.values())
         for directory in description_directories(_prefix_of(image)):
             stored = self._calls.run(partial(self._store.children, directory))
@@ -201,12 +209,15 @@ class ArchiveWriter:
             chunks = [put(*each) for each in gathered.take(writer, names, wall_ms=time_ms)]
             root = appended(root, chunks, seal)
             advance(records_in(run), len(content))
+        erasure_count = len(self._selection.metadata.image.erasures)
         return Archive(
             version=1,
             start_offset=Offset(partition.start_offset),
             end_offset=Offset(offsets.stop),
             manifest=seal(root),
             epochs=tuple(epochs),
+            erasures_applied=erasure_count,
+            erasures_collected=erasure_count,
         )
 
     def _old_part(self, topic: TopicBackup, number: int) -> tuple[range, Iterator[RecordBatch]]:

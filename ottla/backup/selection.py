@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Executor, Future
+from concurrent.futures import Executor
 from contextlib import contextmanager
+from functools import cached_property
 from itertools import dropwhile
 from typing import Final
 
@@ -17,20 +18,24 @@ from ottla.backup.batches import (
     up_to,
     without_repeats,
 )
+from ottla.backup.erasures import for_namesakes, stored_erasures
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
-from ottla.backup.metadata import decode_metadata
+from ottla.backup.metadata import decode_metadata, upgraded_for_erasures
 from ottla.backup.store import BackupStore
 from ottla.client.admin.importing import expiry_time_ms
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import RESTORE_REPLACES, canonical_values, key_ttl_ms
+from ottla.model.erasures import Erasure
+from ottla.model.ids import TopicId
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named
 from ottla.record.batch import RecordBatch
+from ottla.record.erasing import Eraser
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, StoredFile
 
@@ -42,6 +47,8 @@ class Selection:
 
     _unexpiring: Collection[str] = ()
     """The topics that are restored without a time limit."""
+    added_erasures = 0
+    """How many erasures it applies besides those in the backup's metadata."""
 
     def __init__(
         self,
@@ -69,6 +76,32 @@ class Selection:
         """Damaged chunks, whose offsets become gaps."""
         with _or_another_backup():
             self.metadata = decode_metadata(store.metadata(self.manifest))
+        self.add_erasures(stored_erasures(store))
+
+    def add_erasures(self, erasures: Iterable[Erasure]) -> None:
+        """Leave out the records of these erasures too. A restored cluster keeps them."""
+        known = {_identity(each) for each in self.metadata.image.erasures}
+        if added := tuple(each for each in erasures if _identity(each) not in known):
+            # One topic goes into a cluster that has its own level.
+            state = self.metadata if self._topic else upgraded_for_erasures(self.metadata)
+            image = replace(state.image, erasures=state.image.erasures + added)
+            self.metadata = replace(state, image=image)
+            self.added_erasures += len(added)
+
+    @cached_property
+    def _owners(self) -> dict[StoredFile, tuple[TopicBackup, int]]:
+        return {
+            chunk.file: (topic, number)
+            for topic in self.manifest.topics
+            for number, partition in enumerate(topic.partitions)
+            for chunk in partition.chunks
+        }
+
+    def _eraser(self, chunk: Chunk) -> Eraser:
+        topic, number = self._owners[chunk.file]
+        later = self.metadata.image.erasures[topic.partitions[number].erasures_applied :]
+        erasures = (*later, *for_namesakes(later, topic, self.manifest.time_ms))
+        return Eraser(erasures, TopicId(topic.topic_id), number)
 
     def _lacks(self) -> list[str]:
         has_transactions = any(c.has_transactions for each in self.topics for c in each.chunks())
@@ -178,14 +211,18 @@ class Selection:
         yield from committed(self.batches(partition.chunks, cut, reader), outcomes)
 
     def _stored(self, chunks: Iterable[Chunk], cut: Cut, reader: Executor) -> Iterator[RecordBatch]:
-        ahead: Future[memoryview] | None = None
-        for chunk in chunks:
-            if chunk.start_offset < cut.end_offset and chunk.file not in self.skipped:
-                current, ahead = ahead, reader.submit(self._read, chunk)
-                if current is not None:
-                    yield from batches_in(current.result())
-        if ahead is not None:
-            yield from batches_in(ahead.result())
+        wanted = [
+            c for c in chunks if c.start_offset < cut.end_offset and c.file not in self.skipped
+        ]
+        if not wanted:
+            return
+        eraser, ahead = self._eraser(wanted[0]), reader.submit(self._read, wanted[0])
+        for following in (*wanted[1:], None):
+            current = ahead
+            if following is not None:
+                ahead = reader.submit(self._read, following)
+            batches = batches_in(current.result())
+            yield from map(eraser.apply, batches) if eraser else batches
 
     def warnings(self, *, now_ms: int) -> Iterator[str]:
         """Yield the reasons why the result may lack records that the user expects."""
@@ -308,6 +345,11 @@ class Selection:
                 )
             )
         ]
+
+
+def _identity(erasure: Erasure) -> tuple[str, int]:
+    """Users choose the ids, so those of different clusters may be equal."""
+    return erasure.erasure_id, erasure.requested_at_ms
 
 
 @contextmanager

@@ -5,6 +5,7 @@
     000001.spare                  a copy of that manifest and its metadata, written afterwards
     data/000001/000000.log        the files that backup 1 wrote; later backups may use them too
     damaged/000001/000000.log     empty; a verification could not read the file of this name
+    erasures/000003               the cluster's first three erasures (:mod:`ottla.backup.erasures`)
 
 A backup writes only into its own directory under ``data/``, and then creates its manifest
 (:mod:`ottla.backup.attempt`). Pruning removes manifests, and then the files that no manifest needs.
@@ -204,7 +205,7 @@ class BackupStore:
     def problem_of_format(self) -> str:
         """Return how the format file is damaged, if it is; raise if it is of a newer format."""
         try:
-            found = bytes(self._get(FORMAT_FILE))
+            found = bytes(self.get(FORMAT_FILE))
         except DamagedBackupError as error:
             return str(error)
         if found == FORMAT:
@@ -232,7 +233,7 @@ class BackupStore:
             if isinstance(problem, MissingFileError):
                 # Pruning by an earlier version leaves the spare, but not the metadata.
                 with suppress(DeniedFileError):
-                    self._get(f"{DATA_DIRECTORY}/{manifest.metadata.name}")
+                    self.get(f"{DATA_DIRECTORY}/{manifest.metadata.name}")
         except DeniedFileError:
             raise
         except DamagedBackupError as error:
@@ -265,7 +266,7 @@ class BackupStore:
 
     def _decoded(self, name: str, decode: Callable[[bytes], T]) -> T:
         try:
-            return decode(bytes(self._get(name)))
+            return decode(bytes(self.get(name)))
         except ValueError as error:
             raise DamagedBackupError(f"{self.location}/{name} is damaged: {error}") from error
 
@@ -283,7 +284,7 @@ class BackupStore:
 
     def read(self, file: StoredFile) -> memoryview:
         """Return the verified content of a file."""
-        content = self._get(f"{DATA_DIRECTORY}/{file.name}")
+        content = self.get(f"{DATA_DIRECTORY}/{file.name}")
         if problem := self.problem_of_size(file, len(content)):
             raise DamagedBackupError(problem)
         if crc32c(content) != file.crc32c:
@@ -313,8 +314,8 @@ class BackupStore:
     def _path_of(self, file: StoredFile) -> str:
         return f"{self.location}/{DATA_DIRECTORY}/{file.name}"
 
-    def _get(self, name: str) -> memoryview:
-        """Report a bad sector or a denial as damage to one file, so that others are still read."""
+    def get(self, name: str) -> memoryview:
+        """Read a file. A bad sector or a denial is damage to it, so that others are still read."""
         try:
             return self.call(self.objects.get, name)
         except DeniedWriteError as error:

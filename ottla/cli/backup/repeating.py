@@ -72,11 +72,11 @@ def repeat(
         nonlocal full
         # A new client each time has no stale connection.
         async with Admin(connection.servers, **connection.options()) as admin:
-            await _tell_cluster(admin, connection, schedule, None)
+            await _tell_cluster(admin, connection, schedule, pruner, None)
             with Progress("copied") as progress:
                 created = await create_backup(admin, store, full=full, advance=progress.advance)
             if not created.manifest.gaps():
-                await _tell_cluster(admin, connection, schedule, created.manifest.time_ms)
+                await _tell_cluster(admin, connection, schedule, pruner, created.manifest.time_ms)
         full = False
         report(created, store.location, progress, as_json=as_json)
         return created.manifest
@@ -96,7 +96,7 @@ def repeat(
 
 
 async def _tell_cluster(
-    admin: Admin, connection: Connection, schedule: Schedule, backup_ms: int | None
+    admin: Admin, connection: Connection, schedule: Schedule, pruner: Pruner, backup_ms: int | None
 ) -> None:
     """Do what ``--report`` asks for. A failure must not keep a backup from being created."""
     if not schedule.report:
@@ -110,6 +110,9 @@ async def _tell_cluster(
             interval_ms=schedule.interval_ms,
             backup_ms=backup_ms,
             now_ms=SystemClock().wall_ms(),
+            location=pruner.location,
+            keep_ms=pruner.period_ms,
+            oldest_ms=pruner.oldest_ms,
         )
     except (OttlaError, TimeoutError) as error:
         _warn(f"cannot write to topic {REPORTS_TOPIC}: {str(error) or 'the request timed out'}")

@@ -10,7 +10,8 @@ from pathlib import Path
 from msgspec import Struct
 
 from ottla.backup.archive_selection import ArchiveSelection
-from ottla.backup.archive_source import archive_directories, find_archive
+from ottla.backup.archive_source import archive_directories, archived_erasures, find_archive
+from ottla.backup.erasures import current_image
 from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import restore_cluster
@@ -30,6 +31,7 @@ from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.controller.registration import BROKER_ID_MAX
+from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.wording import as_size, as_time, counted, named
@@ -112,6 +114,7 @@ def topic(
 
     async def restore(admin: Admin) -> Replaced:
         advance = progress.advance
+        await _add_erasures(admin, selection)
         if replaces:
             warning = f"Producers of {name} wait for this restore; repeat it if it fails."
             return await restore_deleted(
@@ -123,6 +126,7 @@ def topic(
     with Progress("restored") as progress:
         result = with_admin(connection, restore)
     print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
+    _print_erasures(selection)
     _print_unexpiring([name] if unexpiring else [])
     for key, value in result.kept.items():
         print(f"It has {key}={value} as in the source, instead of this cluster's default.")
@@ -147,6 +151,7 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
     archive = None
     if (topics := archived_topics(selection)) and location is not None:
         store = open_backups(location)
+        selection.add_erasures(archived_erasures(store, selection.manifest.cluster_id))
         archive = ArchiveWriter(selection, store.objects, store.calls)
     elif topics:
         size_bytes = sum(chunk.file.size_bytes for topic in topics for chunk in topic.chunks())
@@ -169,6 +174,7 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         store_location(target.data, location)
     print(f"Restored {as_text(directories)} from {_described(selection)}: {progress.summary()}.")
     print(f"The new cluster has the id {cluster_id}; its voters are {as_text(layout.voters)}.")
+    _print_erasures(selection)
     _print_unexpiring(unexpiring)
     source_defaults = selection.metadata.image.settings_of_broker(None, {})
     for key, value in lowered_settings(source_defaults, layout).items():
@@ -180,6 +186,24 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
         print(f"It has the source's settings: {defaults}.")
     _print_omissions(selection)
     _print_how_to_start(selection, layout, target)
+
+
+async def _add_erasures(admin: Admin, selection: Selection) -> None:
+    """The running cluster may have erasures that the backups' location does not know yet."""
+    try:
+        selection.add_erasures((await current_image(admin)).erasures)
+    except ClusterAuthorizationError:
+        say(
+            f"warning: only the erasures that {selection.store.location} knows are applied, "
+            "because reading this cluster's needs the permission to alter the cluster",
+            level="WARNING",
+        )
+
+
+def _print_erasures(selection: Selection) -> None:
+    if selection.added_erasures and not isinstance(selection, ArchiveSelection):
+        erasures = counted(selection.added_erasures, "erasure")
+        print(f"Applied {erasures} from after the backup, so their records are not restored.")
 
 
 def _prepare(selection: Selection, now_ms: int, *, yes: bool) -> list[str]:

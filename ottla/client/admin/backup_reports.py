@@ -40,6 +40,11 @@ class BackupReport:
     time_ms: int
     """The time that the newest complete backup reaches; without one, when backups were started."""
     has_backup: bool
+    location: str = ""
+    keep_ms: int | None = None
+    """The period of ``--keep-since``, if there is one."""
+    oldest_ms: int | None = None
+    """No backup is older; ``None`` until they were pruned."""
 
 
 async def last_report(admin: Admin, cluster_id: str) -> BackupReport | None:
@@ -62,6 +67,9 @@ async def report_backups(
     interval_ms: int,
     backup_ms: int | None,
     now_ms: int,
+    location: str = "",
+    keep_ms: int | None = None,
+    oldest_ms: int | None = None,
 ) -> None:
     """Report a complete backup or, if ``backup_ms`` is ``None``, only that backups are expected.
 
@@ -80,6 +88,9 @@ async def report_backups(
             interval_ms=interval_ms,
             time_ms=now_ms if backup_ms is None else backup_ms,
             has_backup=backup_ms is not None,
+            location=location,
+            keep_ms=keep_ms,
+            oldest_ms=oldest_ms,
         )
         async with producer:
             value = msgspec.json.encode(report)

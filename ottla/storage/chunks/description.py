@@ -4,11 +4,13 @@
 
     PREFIX/description/GENERATION-METADATA_OFFSET-WRITER-UNIQUE.topics
     PREFIX/description/GENERATION-METADATA_OFFSET-WRITER-UNIQUE.schemas
+    PREFIX/description/GENERATION-METADATA_OFFSET-WRITER-UNIQUE.erasures   if there are any
     PREFIX/description-copy/...                                            the same objects
 
 Each object is made from one committed image, and begins with a line that has the checksum of the
 rest. ``.topics`` continues with lines of JSON: a :class:`Description`, then its topics.
-``.schemas`` continues with a ``MetadataSnapshot`` that has only the schema registry.
+``.schemas`` continues with a ``MetadataSnapshot`` that has only the schema registry, and
+``.erasures`` with one that has only the erasures.
 
 These classes are a stored format. Add only fields that have a default and that older versions may
 ignore; anything else needs a new suffix. There is no I/O here.
@@ -31,9 +33,12 @@ from ottla.runtime.files import Buffer
 
 TOPICS: Final = "topics"
 SCHEMAS: Final = "schemas"
+ERASURES: Final = "erasures"
 DESCRIPTION_FOLDERS: Final = ("description", "description-copy")
 
-_NAME: Final = re.compile(rf"([0-9]{{12}})-([0-9]+)-([0-9a-f]*)-(\w+)\.({TOPICS}|{SCHEMAS})")
+_NAME: Final = re.compile(
+    rf"([0-9]{{12}})-([0-9]+)-([0-9a-f]*)-(\w+)\.({TOPICS}|{SCHEMAS}|{ERASURES})"
+)
 
 
 class DescribedTopic(Struct, frozen=True, kw_only=True):

@@ -19,7 +19,12 @@ from typing import Final
 
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.replicas.archive.claims import Claims
-from ottla.cluster.replicas.archive.describing import described_cluster, schema_pieces, topic_lines
+from ottla.cluster.replicas.archive.describing import (
+    described_cluster,
+    erasure_pieces,
+    schema_pieces,
+    topic_lines,
+)
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
@@ -33,6 +38,7 @@ from ottla.runtime.objects import ObjectDeniedError, ObjectMissingError, StoreEr
 from ottla.runtime.scheduler import paced
 from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.description import (
+    ERASURES,
     SCHEMAS,
     TOPICS,
     Description,
@@ -94,6 +100,7 @@ class Describer:
         self._image: ClusterImage | None = None
         self._topics: tuple[Description, list[bytes]] | None = None
         self._registry: Registry | None = None
+        self._erasure_count = 0
         self._is_urgent = asyncio.Event()
         self._next_round = asyncio.Event()
 
@@ -147,6 +154,8 @@ class Describer:
             for name in list(self._written.values()):
                 await self._check(name)
         image = self._catch_up.image
+        if len(image.erasures) > (self._erasure_count if ERASURES in self._written else 0):
+            await self._write_erasures()
         if SCHEMAS not in self._written or image.registry is not self._registry:
             await self._write_schemas()
         if TOPICS not in self._written or (
@@ -175,6 +184,12 @@ class Describer:
         self._registry = image.registry
         pieces = [piece async for piece in paced(schema_pieces(image.registry))]
         await self._write(SCHEMAS, with_checksum(pieces), listing, image)
+
+    async def _write_erasures(self) -> None:
+        listing, image = await self._begin(ERASURES)
+        self._erasure_count = len(image.erasures)
+        pieces = [piece async for piece in paced(erasure_pieces(image.erasures))]
+        await self._write(ERASURES, with_checksum(pieces), listing, image)
 
     async def _begin(self, kind: str) -> tuple[_Listing, ClusterImage]:
         self._written.pop(kind, None)

@@ -6,7 +6,7 @@ records, so they cannot tell which schemas these need, and the description has a
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from ottla.config.topic_settings import (
     TOPIC_SETTINGS,
@@ -14,7 +14,9 @@ from ottla.config.topic_settings import (
     foreign_setting,
     is_being_restored,
 )
+from ottla.controller.erasure_records import erasure_recorded
 from ottla.controller.schema_records import snapshot_records
+from ottla.model.erasures import Erasure
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import PLAIN_KEYS
 from ottla.model.registry import Registry
@@ -50,6 +52,12 @@ def topic_lines(image: ClusterImage, defaults: Mapping[str, str]) -> Iterator[by
 def schema_pieces(registry: Registry) -> Iterator[bytes]:
     """Yield the body of a ``.schemas`` object; concatenated Protobuf messages are merged."""
     for record in snapshot_records(registry):
+        yield MetadataSnapshot(records=[record]).SerializeToString(deterministic=True)
+
+
+def erasure_pieces(erasures: Iterable[Erasure]) -> Iterator[bytes]:
+    """Yield the body of an ``.erasures`` object."""
+    for record in map(erasure_recorded, erasures):
         yield MetadataSnapshot(records=[record]).SerializeToString(deterministic=True)
 
 

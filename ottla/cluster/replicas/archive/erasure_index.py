@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
@@ -10,6 +11,7 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.cutting import PartitionErasures
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
+from ottla.model.replacing import replace
 
 if TYPE_CHECKING:
     from ottla.cluster.replicas.archive.objects import ArchivedPartition
@@ -33,6 +35,15 @@ def erasures_in(partition: ArchivedPartition, reaching: Iterable[Reaching]) -> P
     """Return them in the form that a job has."""
     erasures = tuple(each.erasure for each in reaching)
     return PartitionErasures(erasures, partition.topic_id, partition.topic_partition.partition)
+
+
+def in_all_epochs(erasure: Erasure) -> Erasure:
+    """Return an erasure for a mirror's copy, whose offsets have the same records in any epoch."""
+    topics = (
+        replace(it, partitions=tuple(replace(p, leader_epoch=sys.maxsize) for p in it.partitions))
+        for it in erasure.topics
+    )
+    return replace(erasure, topics=tuple(topics))
 
 
 class ErasureIndex:

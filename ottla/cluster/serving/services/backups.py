@@ -25,6 +25,7 @@ from ottla.cluster.api.services import QuotasService
 from ottla.cluster.coordination.coordinator.shards import CoordinatorShards
 from ottla.cluster.coordination.transactions.shard import HostedTransactions
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
+from ottla.cluster.replicas.archive.erasure_index import ErasureIndex, in_all_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import (
@@ -57,11 +58,13 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.mirroring import MirrorReport
+from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
 from ottla.replication.leader import ACKS_ALL
 from ottla.runtime.clock import Clock
 from ottla.runtime.purgatory import Outcome
+from ottla.runtime.scheduler import paced
 from ottla.storage.log.appending import runs_within
 
 BACKUP_WAIT_MAX_MS: Final = 5_000
@@ -93,6 +96,7 @@ class BrokerBackupsService:
         self._partitions = partitions
         self._transactions = transactions
         self._metadata = metadata
+        self._erasures = ErasureIndex(metadata)
         self._catch_up = catch_up
         self._state = state
         self._settings_of = settings_of
@@ -169,6 +173,8 @@ class BrokerBackupsService:
                 return await self._settle(partition)
         _check_batches(batches)
         await self._access.check_batches(topic_partition.topic, batches)
+        if mirror is not None:
+            batches = await self._without_erased(partition, batches)
         size_bytes = sum(batch.header.size_bytes for batch in batches)
         await wait_to_write(self._quotas, [(topic_partition.topic, size_bytes)])
         if mirror is not None and self._partitions.size_limits.must_measure(partition):
@@ -182,6 +188,16 @@ class BrokerBackupsService:
             self._append(partition, new, is_mirrored=mirror is not None)
         await self._committed(partition, batches[-1].header.next_offset)
         return batches[-1].header.next_offset
+
+    async def _without_erased(
+        self, partition: Partition, batches: Sequence[RecordBatch]
+    ) -> Sequence[RecordBatch]:
+        """After a restore or an unclean election, a mirror copies erased offsets again."""
+        found = self._erasures.of(partition, from_offset=batches[0].header.base_offset)
+        if found is None:
+            return batches
+        eraser = replace(found, erasures=tuple(map(in_all_epochs, found.erasures))).eraser()
+        return [eraser.apply(batch) async for batch in paced(batches)]
 
     def _append(self, partition: Partition, new: list[RecordBatch], *, is_mirrored: bool) -> None:
         log, first_offset = partition.log, new[0].header.base_offset

@@ -1,16 +1,22 @@
 """The broker's handle on its upload process recovers from every way in which a job ends."""
 
 import asyncio
+from uuid import UUID
 
 import msgspec
 import pytest
 
+from ottla.cluster.replicas.archive.cutting import ErasureJob, PartitionErasures
 from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
+from ottla.model.image import TopicImage
+from ottla.model.replacing import replace
 from ottla.runtime.idle_class import StarvedError
 from ottla.simulation.loop import now_ms
 from tests.batches import batch
 from tests.cluster.replicas.archive.test_cutting import job_for
+from tests.cluster.world import partition
+from tests.erasure_values import erasure_of
 from tests.virtual_time import in_virtual_time
 
 
@@ -28,6 +34,30 @@ async def test_job_that_is_given_up_leaves_no_report_for_the_next(tmp_path):
     starts = [each.start_offset for each in taken]
     assert (ends, starts[0], taken[-1].end_offset) == ([JobEnded()] * 3, 0, 9)
     assert starts[1:] == sorted(set(starts)) * 2
+
+
+@pytest.mark.slow
+async def test_process_replaces_only_the_chunk_with_an_erased_record(tmp_path):
+    job = job_for(tmp_path, [batch(key=b"ann"), batch(key=b"bob")])
+    topic = TopicImage(topic_id=UUID(int=1), name="web", partitions=(partition(),), configs={})
+    erasures = PartitionErasures((erasure_of("e", topic, [b"ann"], end_offset=2),), UUID(int=1), 0)
+    process, old, new = UploadProcess(str(tmp_path / "store"), gives_way=False), [], []
+
+    try:
+        await process.run(replace(job, chunk_bytes=1), lambda chunk: not old.append(chunk))
+        erasure_job = ErasureJob(
+            chunks=tuple(old),
+            erasures=erasures,
+            directory=job.directory,
+            version=2,
+            leader_epoch=0,
+            unique="erased",
+        )
+        end = await process.run(erasure_job, lambda chunk: not new.append(chunk))
+    finally:
+        await process.stop()
+
+    assert (end, new[0].offsets, new[0].records, new[1]) == (JobEnded(), range(1), 0, old[1])
 
 
 @pytest.mark.slow

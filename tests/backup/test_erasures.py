@@ -1,0 +1,268 @@
+"""No restore brings erased records back, and no later backup has them."""
+
+import asyncio
+import shutil
+
+import pytest
+
+from ottla.backup.erased_copies import HeldBackups, copies_of, held_in, reported
+from ottla.backup.erasures import current_image, put_erasures, store_erasures
+from ottla.backup.errors import DamagedBackupError, WrongLocationError
+from ottla.backup.maintenance import prune
+from ottla.backup.metadata import decode_metadata
+from ottla.backup.store import open_backups
+from ottla.cli.main import run
+from ottla.client import Producer
+from ottla.client.admin.backup_reports import BackupReport, report_backups
+from ottla.model.erasure_requests import OffsetRange
+from ottla.model.metadata_levels import ERASURES
+from ottla.simulation.machines.store import SimulatedStore
+from tests.backup import lost_cluster
+from tests.backup.test_format import SAMPLE, SETTINGS
+from tests.backup.world import eventually, unreported
+from tests.erasure_values import erasure_of
+
+KEPT = [(1, b"of bob"), (3, b"of cy")]
+
+
+async def fill(cluster, topic="web"):
+    async with Producer(cluster.address, linger_ms=1_000) as producer:
+        for keys in ((b"ann", b"bob"), (b"ann",), (b"cy",)):
+            for key in keys:
+                await producer.send(topic, b"of " + key, key=key, partition=0)
+            await producer.flush()
+
+
+async def records(cluster, topic="web"):
+    return [(each.offset, each.value) for each in await cluster.records(topic)]
+
+
+async def tell_location(world, cluster):
+    put_erasures(world.store, (await current_image(cluster.admin)).erasures)
+
+
+@pytest.fixture
+async def erased(world, source):
+    """A cluster that has erased a key since backup 1."""
+    await fill(source)
+    await world.back_up(source)
+    await source.admin.erase(["web"], keys=[b"ann"], erasure_id="ann")
+    return source
+
+
+async def test_restored_cluster_lacks_records_that_were_erased_before_a_later_backup(world, erased):
+    await world.back_up(erased)
+
+    restored = await world.restored(number=1)
+
+    assert await records(restored) == KEPT
+    assert [each.erasure_id for each in await restored.admin.describe_erasures()] == ["ann"]
+
+
+async def test_restore_applies_an_erasure_that_no_backup_has_followed(world, erased):
+    await tell_location(world, erased)
+
+    assert await records(await world.restored()) == KEPT
+
+
+async def test_restored_topic_lacks_the_erased_records(world, erased):
+    await tell_location(world, erased)
+
+    await world.restore_topic(erased, "web", "copy")
+
+    assert await records(erased, "copy") == KEPT
+
+
+async def test_earlier_backup_is_not_rewritten(world, erased):
+    before = [world.disk.read(path) for path in world.chunk_paths(1, "web")]
+
+    await world.back_up(erased)
+
+    assert [world.disk.read(path) for path in world.chunk_paths(1, "web")] == before
+
+
+async def test_erased_records_leave_the_location_with_the_earlier_backups(world, erased):
+    await world.back_up(erased)
+    assert held_in(world.store, "ann", ["web"]).numbers == (1,)
+
+    prune(world.store, keep=1, since_ms=None, advance=unreported)
+
+    assert (b"of ann" in world.stored_bytes(), held_in(world.store, "ann", ["web"])) == (
+        False,
+        None,
+    )
+    assert await records(await world.restored()) == KEPT
+
+
+async def test_chunk_is_not_reused_if_an_erasure_has_left_tombstones_in_it(world, source):
+    await source.create("table", cleanup_policy="compact")
+    await fill(source, "table")
+    await world.back_up(source)
+    offsets = [OffsetRange(partition=0, start_offset=0, end_offset=3)]
+    await source.admin.erase(["table"], offsets=offsets)
+
+    await world.back_up(source)
+
+    stored = b"".join(world.disk.read(path) for path in world.chunk_paths(2, "table"))
+    assert [each in stored for each in (b"of ann", b"of bob", b"of cy")] == [False, False, True]
+
+
+async def test_chunks_without_erased_records_are_still_reused(world, source):
+    await fill(source)
+    await world.back_up(source)
+    await source.admin.erase(["web"], keys=[b"dee"])
+
+    await world.back_up(source)
+
+    assert world.chunk_paths(2, "web") == world.chunk_paths(1, "web")
+
+
+async def test_new_records_at_the_offsets_of_an_erasure_are_not_erased(world, source):
+    await world.back_up(source)
+    topic = (await current_image(source.admin)).topics["web"]
+    put_erasures(world.store, [erasure_of("later", topic, end_offset=9, leader_epoch=7)])
+
+    restored = await world.restored()
+    await restored.write("web", b"new")
+
+    (batch,) = await restored.batches("web")
+    assert batch.header.partition_leader_epoch > 7
+
+
+async def test_key_is_erased_from_the_backup_of_a_topic_that_was_since_restored(world, source):
+    await fill(source)
+    await world.back_up(source)
+    await source.admin.delete_topics(["web"])
+    await world.restore_topic(source, "web", "web")
+    await source.admin.erase(["web"], keys=[b"ann"])
+    await tell_location(world, source)
+
+    assert await records(await world.restored(number=1)) == KEPT
+
+
+async def test_backup_of_an_earlier_release_is_restored_with_a_later_erasure(world, tmp_path):
+    world.store = open_backups(shutil.copytree(SAMPLE.location, tmp_path / "backups"))
+    topic = decode_metadata(SAMPLE.metadata(SAMPLE.manifest(2))).image.topics["web"]
+    put_erasures(world.store, [erasure_of("later", topic, end_offset=2)])
+
+    restored = await world.restored(SETTINGS)
+
+    assert await restored.values("web") == [b"committed"]
+    assert (await current_image(restored.admin)).metadata_level == ERASURES
+
+
+async def test_restore_fails_if_the_only_copy_of_an_erasure_is_damaged(world, erased):
+    await tell_location(world, erased)
+    world.store.objects.put("erasures/000001", b"damaged")
+    with pytest.raises(DamagedBackupError, match="would bring erased records back"):
+        world.select()
+
+    await world.back_up(erased)
+
+    assert await records(await world.restored(number=1)) == KEPT
+
+
+async def test_erasures_are_not_stored_with_the_backups_of_another_cluster(erased, tmp_path):
+    location = shutil.copytree(SAMPLE.location, tmp_path / "backups")
+
+    with pytest.raises(WrongLocationError, match="has backups of cluster"):
+        await store_erasures(erased.admin, str(location))
+
+
+async def test_command_restores_a_topic_without_what_the_cluster_has_erased(source, tmp_path):
+    async def ottla(*words):
+        assert await asyncio.to_thread(run, [*words, "--bootstrap", source.address]) == 0
+
+    await fill(source)
+    await ottla("backup", "create", str(tmp_path))
+    await source.admin.erase(["web"], keys=[b"ann"])
+
+    await ottla("restore", str(tmp_path), "--topic", "web", "--as", "copy")
+
+    assert await records(source, "copy") == KEPT
+
+
+async def test_location_and_report_tell_which_backups_expire_when(world, source, tmp_path):
+    world.store = open_backups(tmp_path)
+    await fill(source)
+    time_ms = (await world.back_up(source)).manifest.time_ms
+    await report_backups(
+        source.admin,
+        Producer(source.address),
+        interval_ms=1_000,
+        backup_ms=time_ms,
+        now_ms=time_ms,
+        location=str(tmp_path),
+        keep_ms=500,
+    )
+    await source.admin.erase(["web"], keys=[b"ann"], erasure_id="ann")
+
+    async def held(*locations):
+        found = await copies_of(
+            source.admin,
+            erasure_id="ann",
+            topics=["web"],
+            requested_at_ms=time_ms + 1,
+            locations=locations,
+        )
+        return [(it.numbers, it.expires_ms, it.knows_erasure) for it in found.backups]
+
+    assert await held() == [((), time_ms + 500, False)]
+    assert await held(str(tmp_path)) == [((1,), time_ms + 500, False)]
+    await store_erasures(source.admin, str(tmp_path))
+    assert await held(str(tmp_path)) == [((1,), time_ms + 500, True)]
+
+
+@pytest.mark.parametrize(
+    ("oldest_ms", "expected"),
+    [
+        (101, None),
+        (100, HeldBackups(location="", newest_ms=100, expires_ms=None, knows_erasure=True)),
+    ],
+)
+def test_report_names_backups_until_those_before_the_request_are_pruned(oldest_ms, expected):
+    report = BackupReport(
+        cluster_id="", interval_ms=1, time_ms=200, has_backup=True, oldest_ms=oldest_ms
+    )
+
+    assert reported(report, requested_at_ms=100) == expected
+
+
+async def test_restore_from_the_archive_applies_an_erasure_that_its_chunks_still_lack(world):
+    store = SimulatedStore()
+    source = await lost_cluster.start_archiving(world, store)
+    await source.create("web", **lost_cluster.ARCHIVED)
+    await fill(source)
+    await lost_cluster.until_described(source, store, "web")
+    objects = await lost_cluster.settled(store)
+    await source.admin.erase(["web"], keys=[b"ann"], erasure_id="ann")
+
+    async def described():
+        return {name: it for name, it in store.objects.items() if name.endswith(".erasures")}
+
+    objects |= await eventually(described)
+    selection = await asyncio.to_thread(lost_cluster.select, lost_cluster.store_with(objects))
+    disk = lost_cluster.restore(selection)
+
+    assert [(each.offset, each.value) for each in lost_cluster.records_on(disk, 0)] == KEPT
+    restored = await world.start(disk)
+    assert [each.erasure_id for each in await restored.admin.describe_erasures()] == ["ann"]
+
+
+@pytest.mark.slow
+async def test_erasure_is_done_only_when_no_archived_object_has_its_records(world):
+    store = SimulatedStore()
+    source = await lost_cluster.start_archiving(world, store, **{"archive.delete.delay.ms": "1000"})
+    await source.create("web", **lost_cluster.ARCHIVED)
+    await fill(source)
+    await lost_cluster.until_described(source, store, "web")
+    await lost_cluster.committed_records(source)
+
+    async def is_done():
+        return (await source.admin.describe_erasures())[0].is_done
+
+    await source.admin.erase(["web"], keys=[b"ann"])
+    await eventually(is_done)
+
+    assert not [name for name, content in store.objects.items() if b"of ann" in content]
+    assert [(it.offset, it.value) for it in await lost_cluster.committed_records(source)] == KEPT

@@ -1,0 +1,47 @@
+"""A mirror continues after an erasure from its copy, and does not copy those records again."""
+
+from ottla.backup.erased_copies import copies_of
+from ottla.backup.erasures import current_image, put_erasures
+from ottla.mirror.target import Target
+
+
+async def test_mirror_continues_after_an_erasure_from_its_copy(move):
+    log = move.old.create("web")
+    log.write(b"old", key=b"ann")
+    await move.copy("web")
+    await move.new.admin.erase(["web"], keys=[b"ann"])
+    log.write(b"new", key=b"ann")
+
+    await move.copy("web")
+
+    assert (await move.records("web"))[-1] == (1, b"new")
+
+
+async def test_erased_records_are_not_copied_again_into_a_restored_copy(move):
+    log = move.old.create("web")
+    await move.copy("web")
+    await move.world.back_up(move.new)
+    log.elect()
+    log.write(b"erased", key=b"ann")
+    log.write(b"kept", key=b"bob")
+    await move.copy("web")
+    await move.new.admin.erase(["web"], keys=[b"ann"])
+    put_erasures(move.world.store, (await current_image(move.new.admin)).erasures)
+    move.new = await move.world.restored()
+    move.target = Target(move.new.admin)
+
+    await move.copy("web")
+
+    assert await move.records("web") == [(1, b"kept")]
+
+
+async def test_source_of_a_copy_is_reported_as_still_having_the_records(move):
+    move.old.create("web").write(b"a")
+    await move.copy("web")
+    await move.new.create("own")
+
+    found = await copies_of(
+        move.new.admin, erasure_id="ann", topics=["web", "own", "deleted"], requested_at_ms=0
+    )
+
+    assert [(each.topic, bool(each.source)) for each in found.mirrors] == [("web", True)]
