@@ -5,7 +5,8 @@ epoch and producer fields even if no record is left, so retries and transactions
 Transaction markers are never erased.
 
 An erased record is replaced by a tombstone where an older value of its key would otherwise become
-current: if a range is erased from a compacted topic, and in ``__scheduled_records``.
+current: in ``__scheduled_records``, and in a compacted topic unless all records of a key up to some
+offset are erased.
 
 A key's *digest* is two bytes of its CRC-32, followed by a salted hash. The two bytes rule out
 nearly all other keys cheaply, however many erasures there are. Only a batch that may have a match
@@ -63,7 +64,8 @@ class _Rule(NamedTuple):
     @property
     def leaves_tombstones(self) -> bool:
         if self.topic.kind is ReachKind.NAMED:
-            return self.topic.is_compacted and not self.digests
+            takes_older_values = self.digests and not (self.has_times or self.reach.start_offset)
+            return self.topic.is_compacted and not takes_older_values
         return self.topic.kind is ReachKind.SCHEDULED
 
     @property
