@@ -170,7 +170,7 @@ async def put_together(**settings: str) -> dict[str, object]:
             parts.settings_of({"remote.storage.enable": "false"}, archiving),
             parts.settings_of({}, parts.control.metadata.image),
             parts.settings_of({"cleanup.policy": "compact"}, parts.control.metadata.image),
-            parts.compactor._config(),
+            parts.compactor.config(),
             parts.fetcher._catch_up_rate(),
             parts.streams._wanted_rate(),
             parts.control.session(config, demoter),
