@@ -296,7 +296,8 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 .PHONY: bench-interfaces
 bench-interfaces: $(BENCH) $(STREAMS) ## each feature through each interface, beside 0.7.0, Kafka and etcd; ONLY=goals PEERS=base SECURITY=plain ROUNDS=3 SCALE=1 BASE=COMMIT DOCS=1
 	@$(PY) -m benchmarks.interfaces $(if $(ONLY),--only $(ONLY)) $(if $(PEERS),--peers $(PEERS)) $(if $(SECURITY),--security $(SECURITY)) \
-	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) $(if $(BASE),--base "$(BASE)") $(if $(DOCS),--docs)
+	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) $(if $(WARM),--warm $(WARM)) \
+	  $(if $(BASE),--base "$(BASE)") $(if $(DOCS),--docs)
 
 .PHONY: bench-manual
 bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 25 minutes; PIECES=1 ONLY=queues DOCS=1

@@ -116,6 +116,7 @@ NIGHTLY: Final = (
     Part("demo-logs", 5, "make demo-logs QUICK=1"),
     Part("demo-warehouse", 3, "make demo-warehouse QUICK=1"),
     Part("benchmarks", 15, "make bench-peers QUICK=1"),
+    Part("bench-interfaces", 10, "make bench-interfaces PEERS=none SECURITY=secured ROUNDS=1"),
     Part("bench-keys", 5, "make bench-keys SYSTEMS=ottla ROUNDS=1 SCALE=0.02"),
     Part("compat", 45, f"make compat WITHOUT={_LIBRDKAFKA}"),
     Part("librdkafka", 26, "make compat ONLY=librdkafka"),
