@@ -108,3 +108,26 @@ def test_line_that_is_no_record_is_refused_in_a_sentence(line: bytes, sentence: 
         decode_record(line)
 
     assert sentence in str(refused.value)
+
+
+def outcome(document):
+    try:
+        return decode_record(json.dumps(document).encode())
+    except ValueError as error:
+        return str(error)
+
+
+texts = st.sampled_from([None, "", "größe", "\ud800", 7])
+numbers = st.sampled_from([None, -2, -1, 0, 2**31, 1_767_225_600_000, 2**63, 1.0, True, "1"])
+headers = st.fixed_dictionaries({}, optional={"key": texts, "value": texts})
+
+
+@given(
+    st.fixed_dictionaries(
+        {"value": texts},
+        optional={"key": texts, "headers": st.lists(headers, max_size=2)}
+        | dict.fromkeys(["partition", "offset", "timestamp_ms"], numbers),
+    )
+)
+def test_ignored_field_of_the_http_api_changes_neither_a_record_nor_its_error(document):
+    assert outcome(document) == outcome(document | {"ack_id": "a"})

@@ -27,7 +27,7 @@ import base64
 import binascii
 import json
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
 import msgspec
 
@@ -49,6 +49,7 @@ _FIELDS: Final = frozenset({
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]
+_ENCODER: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
 _AS_IT_IS: Final = "omit --json to send each line as a value"
 
 
@@ -60,6 +61,28 @@ class InputRecord(NamedTuple):
     headers: Headers
     partition: int | None
     timestamp_ms: int | None
+
+
+class _TextHeader(msgspec.Struct, forbid_unknown_fields=True):
+    key: str
+    value: str | None
+
+
+class _TextRecord(msgspec.Struct, forbid_unknown_fields=True):
+    """The usual line, which msgspec checks several times as fast as :func:`_decode_any` does."""
+
+    value: str | None
+    key: str | None = None
+    headers: tuple[_TextHeader, ...] = ()
+    topic: str = ""
+    partition: Annotated[int, msgspec.Meta(ge=0, le=PARTITION_MAX)] | None = None
+    offset: int | msgspec.UnsetType = msgspec.UNSET
+    timestamp_ms: Annotated[int, msgspec.Meta(ge=NO_TIMESTAMP_MS, le=TIMESTAMP_MS_MAX)] | None = (
+        None
+    )
+
+
+_TEXT_RECORDS: Final = msgspec.json.Decoder(_TextRecord)
 
 
 def encode_record(
@@ -81,7 +104,7 @@ def encode_record(
         "timestamp_ms": timestamp_ms,
         **encode_fields(key, value, headers),
     }
-    text = json.dumps(document, ensure_ascii=False)
+    text = _ENCODER.encode(document)
     for name, part in (("key", decoded.key), ("value", decoded.value)) if decoded else ():
         if part is not None and part.json is not None:
             schema_id = json.dumps(part.schema_id, default=str)
@@ -108,8 +131,25 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
     Of the parts ``with_schemas``, key or value, the decoded form is returned if there is one.
     Raises :exc:`ValueError` if ``line`` is not a record.
     """
-    if not line.strip():
-        return None
+    try:
+        text = _TEXT_RECORDS.decode(line)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return _decode_any(line, with_schemas) if line.strip() else None
+    return InputRecord(
+        value=_bytes_of(text.value),
+        key=_bytes_of(text.key),
+        headers=tuple([(each.key, _bytes_of(each.value)) for each in text.headers]),
+        partition=text.partition,
+        timestamp_ms=_plausible(text.timestamp_ms, is_copy=text.offset is not msgspec.UNSET),
+    )
+
+
+def _bytes_of(text: str | None) -> bytes | None:
+    return None if text is None else text.encode()
+
+
+def _decode_any(line: bytes, with_schemas: Collection[str]) -> InputRecord:
+    """Read a line of any form, or explain what is wrong with it."""
     document = _document(line)
     if "records" in document and document.keys() <= {"records", "position", "ack_id", "has_more"}:
         raise ValueError("is a whole response; pass its records through jq -c '.records[]'")
@@ -163,9 +203,13 @@ def _take_timestamp(document: Mapping[str, object]) -> int | None:
     number = _take_number(
         document, "timestamp_ms", minimum=NO_TIMESTAMP_MS, maximum=TIMESTAMP_MS_MAX
     )
+    return _plausible(number, is_copy="offset" in document)
+
+
+def _plausible(timestamp_ms: int | None, *, is_copy: bool) -> int | None:
+    """A copy of a stored record keeps any timestamp."""
     try:
-        # A copy of a stored record keeps any timestamp.
-        return number if number is None or "offset" in document else plausible_field_ms(number)
+        return timestamp_ms if timestamp_ms is None or is_copy else plausible_field_ms(timestamp_ms)
     except ValueError as error:
         raise ValueError(f'has an implausible "timestamp_ms": {error}') from None
 
