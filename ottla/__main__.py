@@ -6,6 +6,8 @@ status and without a traceback.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import sys
 
 
@@ -15,6 +17,8 @@ def main() -> None:
         from ottla.cli.main import main as run_command_line  # noqa: PLC0415 -- see above
     except KeyboardInterrupt:
         sys.exit(130)
+    # Otherwise Python's exit searches all objects for cycles, which takes up to a quarter second.
+    atexit.register(gc.freeze)
     run_command_line()
 
 

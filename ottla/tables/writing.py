@@ -30,7 +30,6 @@ from ottla.model.wording import counted
 from ottla.record import tabular
 from ottla.schemas.model import SchemaType
 from ottla.tables.json_rows import UnwritableValueError
-from ottla.tables.json_schemas import DescribedJson
 from ottla.tables.retention import open_topic
 from ottla.tables.row_records import Rows, headers_of, rows_in
 
@@ -166,6 +165,8 @@ def _encoders(
             keys = await encoder("key", f"{topic}-key")
         if values is None or values.codec.type is not SchemaType.JSON:
             return _Encoders(keys, values)
+        from ottla.tables.json_schemas import DescribedJson  # noqa: PLC0415 -- large, and rare
+
         fields = DescribedJson([await registry.resolved(values.registered.id)], is_typed=True).kind
         return _Encoders(keys, values, {each.name for each in fields if each.type == pa.int64()})
 

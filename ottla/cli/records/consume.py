@@ -13,6 +13,7 @@ import click
 
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint, time_option
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.large_imports import without_collections
 from ottla.cli.records.format import Template, format_option, json_writer, values_writer
 from ottla.cli.schema_registry import schema_registry_option
 from ottla.record.filters import RecordFilter
@@ -168,7 +169,8 @@ def consume(
         starts = starts or [Beginning()]
     elif columns:
         raise click.UsageError("--columns needs --output")
-    from ottla.cli.records.consume_run import Reading, run_reading  # noqa: PLC0415 -- brings gRPC along
+    with without_collections():  # it imports gRPC
+        from ottla.cli.records.consume_run import Reading, run_reading  # noqa: PLC0415
 
     reading = Reading(
         topic=topic,

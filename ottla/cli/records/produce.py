@@ -14,6 +14,7 @@ import click
 
 from ottla.cli.arguments import headers_option, unescape
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.large_imports import without_collections
 from ottla.cli.records.cell_times import UNITS_PER_SECOND, TimeFormat
 from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.csv_layout import CsvOptions
@@ -412,7 +413,8 @@ def produce(
     schemas = schemas.without_implied([part for part, is_so in is_unchanged.items() if is_so])
     check_types = partial(_check_types, names=names)
     check_types(input_format.encoding_also(schemas.implied))
-    from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415 -- imports gRPC
+    with without_collections():  # it imports gRPC
+        from ottla.cli.records.produce_run import Sending, run_sending  # noqa: PLC0415
 
     sending = Sending(
         topic=topic,

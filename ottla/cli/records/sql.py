@@ -10,6 +10,7 @@ import click
 
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.failure import CommandError
+from ottla.cli.large_imports import without_collections
 from ottla.cli.schema_registry import schema_registry_option
 
 _BY_SUFFIX: Final = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
@@ -111,7 +112,8 @@ def sql(
             f"--type {invalid[0]!r} is not COLUMN=TYPE; write, for example, zip=text"
         )
     try:
-        from ottla.tables.topic import Selection  # noqa: PLC0415 -- large, and optional
+        with without_collections():
+            from ottla.tables.topic import Selection  # noqa: PLC0415 -- large, and optional
     except ModuleNotFoundError as error:
         raise CommandError(str(error)) from None
     from ottla.cli.records.sql_run import Output, run_sql  # noqa: PLC0415
