@@ -28,6 +28,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "simulation/",
     "cluster/replicas/archive/",
     "cluster/replicas/compaction/",
+    "cluster/replicas/erasure/",
     "cluster/replicas/replication/",
     "cluster/replicas/partitions/follower.py",
     "cluster/replicas/rounds/deferral.py",

@@ -3,6 +3,7 @@
 import pytest
 
 from ottla.cluster.api.services import PartitionToAppend
+from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.errors import MessageTooLargeError, OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
@@ -30,7 +31,9 @@ def leader_of(cluster, partition=LOG):
     return cluster.machines[cluster.image.partition(partition).leader]
 
 
-def schedule(cluster, target, values, *, delay_ms=0, due_ms=None, sequence=0, key=None):
+def schedule(
+    cluster, target, values, *, delay_ms=0, due_ms=None, sequence=0, key=None, is_keyed=False
+):
     """Send one batch of an idempotent producer, and return its result."""
     process, results = leader_of(cluster).process, []
     builder = BatchBuilder(producer_id=7, producer_epoch=0, base_sequence=sequence)
@@ -42,7 +45,8 @@ def schedule(cluster, target, values, *, delay_ms=0, due_ms=None, sequence=0, ke
         else ("schedule.delay.ms", b"%d" % delay_ms),
     ]
     for value in values:
-        builder.append(key=key, value=value, headers=headers, timestamp_ms=1)
+        keyed = [*headers, ("schedule.key", value)] if is_keyed else headers
+        builder.append(key=key, value=value, headers=keyed, timestamp_ms=1)
 
     async def produce():
         pending = await process.broker.services.produce.prepare_and_begin(
@@ -102,6 +106,25 @@ def test_a_deposed_leader_does_not_deliver_what_was_cancelled_at_its_successor(c
     deposed.process.resume()
     cluster.wait(500)
     assert delivered(cluster, target) == [b"first"]
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+def test_an_erased_record_is_no_longer_pending_and_is_never_delivered(cluster, fails_over):
+    target = TopicPartition("web", 0)
+    for sequence, key in enumerate([b"ada", b"bob"]):
+        schedule(cluster, target, [key], delay_ms=12_000, sequence=sequence, is_keyed=True)
+    process = leader_of(cluster).process
+    request = ErasureRequest(erasure_id="e", topics=("web",), keys=(b"ada",))
+
+    process.run("erase", lambda: process.spawn(process.broker.services.erasures.erase(request)))
+    cluster.wait(2_000)
+    if fails_over:
+        leader_of(cluster).kill(power=True)
+    cluster.wait(6_000)
+    assert leader_of(cluster).process.broker.wired.scheduler.sample().pending == 1
+    cluster.wait(6_000)
+
+    assert delivered(cluster, target) == [b"bob"]
 
 
 def set_clocks(cluster, step_ms):
