@@ -17,6 +17,7 @@ from ottla.cluster.serving.services.produce import BrokerProduceService
 from ottla.config.addresses import Address
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
+from ottla.model.publishers import publisher_id
 from ottla.runtime.memory import memory_budget
 
 
@@ -52,6 +53,8 @@ def wire_forwarding(
     forwarder = BrokerForwarder(
         control.metadata,
         leader_at=lambda leader: local if leader == control.broker_id else remote.at(leader),
+        clock=control.surroundings.clock,
+        producer_id=publisher_id("", control.incarnation_id.hex()),
         bytes_max=memory_budget().forwarding_bytes,
     )
     return ForwardingParts(forwarder=forwarder, remote=remote, servicer=ForwardingServicer(local))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from ottla.broker.control_wiring import ControlParts
-from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import Services
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.publish.service import BrokerPublishService
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.model.image import ClusterImage
@@ -18,7 +18,7 @@ from ottla.runtime.memory import memory_budget
 def with_publish(
     services: Services,
     control: ControlParts,
-    forwarder: Forwarder,
+    forwarder: BrokerForwarder,
     settings_of: Callable[[Mapping[str, str], ClusterImage], PartitionSettings],
     count_publisher: Callable[[int], None],
 ) -> Services:
@@ -28,7 +28,6 @@ def with_publish(
         forwarder,
         services.quotas,
         clock=control.surroundings.clock,
-        incarnation_id=control.incarnation_id,
         bytes_max=memory_budget().publish_bytes,
         catch_up=control.catch_up,
         count_publisher=count_publisher,

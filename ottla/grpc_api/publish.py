@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable, Iterator
-from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from ottla.cluster.api.publish import (
@@ -24,7 +23,7 @@ from ottla.cluster.api.publish import (
 from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
 from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, paced, start_scheduled
+from ottla.runtime.scheduler import Work, give_way, start_scheduled
 from ottla.v1 import pubsub_pb2, types_pb2
 
 if TYPE_CHECKING:
@@ -36,6 +35,9 @@ if TYPE_CHECKING:
 UNSENT_RESPONSES_MAX: Final = 1_000
 UNSENT_POSITIONS_MAX: Final = 20_000
 """A stream reads no more while this many responses wait, or they have this many records."""
+
+_POSITIONS_PER_STEP: Final = 500
+"""Encoded between two looks at the time."""
 
 
 async def publish(
@@ -112,25 +114,29 @@ def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
 def records_in(records: Iterable[types_pb2.Record]) -> Iterator[RecordToPublish]:
     """Convert the records of a request, one at a time."""
     for record in records:
-        has, headers = record.HasField, record.headers
+        key, value, headers = record.key, record.value, record.headers
         yield RecordToPublish(
-            record.key if has("key") else None,
-            record.value if has("value") else None,
-            [
-                (header.key, header.value if header.HasField("value") else None)
-                # One more than the limit is enough for the service to reject the record.
-                for header in islice(headers, PUBLISH_HEADERS_MAX + 1)
-            ]
-            if headers
-            else (),
-            record.timestamp_ms if has("timestamp_ms") else None,
+            key if key or record.HasField("key") else None,
+            value if value or record.HasField("value") else None,
+            # One more than the limit is enough for the service to reject the record.
+            [_header(each) for each in headers[: PUBLISH_HEADERS_MAX + 1]] if headers else (),
+            record.timestamp_ms if record.HasField("timestamp_ms") else None,
         )
+
+
+def _header(header: types_pb2.Header) -> tuple[str, bytes | None]:
+    value = header.value
+    return header.key, value if value or header.HasField("value") else None
 
 
 async def _response(published: Published, sequence: int) -> pubsub_pb2.PublishResponse:
     response = pubsub_pb2.PublishResponse(
         sequence=sequence, partition_count=published.partition_count, duplicate=published.is_repeat
     )
-    async for partition, offset in paced(published.positions, Work.WRITE):
-        response.records.add(partition=partition, offset=offset)
+    add, positions = response.records.add, published.positions
+    for start in range(0, len(positions), _POSITIONS_PER_STEP):
+        if start:
+            await give_way(Work.WRITE)
+        for partition, offset in positions[start : start + _POSITIONS_PER_STEP]:
+            add(partition=partition, offset=offset)
     return response

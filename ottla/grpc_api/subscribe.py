@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
 
-_RECORDS_PER_PIECE: Final = 8
+_RECORDS_PER_PIECE: Final = 32
 
 
 async def serve_subscribe(
@@ -120,27 +120,31 @@ def _response(delivery: Delivery) -> Iterator[bytes]:
     response = pb.SubscribeResponse(
         position=delivery.position, ack_id=delivery.ack_id, expired_ack_ids=delivery.expired_ack_ids
     )
-    add, ack_ids = response.records.add, enumerate(delivery.ack_ids(), 1)
+    ack_ids = iter(delivery.ack_ids()) if delivery.subscription_id else None
     for part in delivery.parts:
         partition, delivery_count = part.partition, part.delivery_count
-        for offset, timestamp_ms, key, value, headers in part.records:
-            count, ack_id = next(ack_ids)
-            record = add(
-                key=key,
-                value=value,
-                timestamp_ms=timestamp_ms,
-                offset=offset,
-                partition=partition,
-                ack_id=ack_id,
-            )
-            if delivery_count:
-                record.delivery_count = delivery_count
-            for name, header_value in headers:
-                record.headers.add(key=name, value=header_value)
-            if count % _RECORDS_PER_PIECE == 0:
-                yield response.SerializeToString()
-                response = pb.SubscribeResponse()
-                add = response.records.add
+        for start in range(0, len(part.records), _RECORDS_PER_PIECE):
+            add = response.records.add
+            for offset, timestamp_ms, key, value, headers in part.records[
+                start : start + _RECORDS_PER_PIECE
+            ]:
+                record = add()  # Keyword arguments would take a third longer.
+                record.partition = partition
+                record.offset = offset
+                record.timestamp_ms = timestamp_ms
+                if key is not None:
+                    record.key = key
+                if value is not None:
+                    record.value = value
+                if headers:
+                    add_header = record.headers.add
+                    for name, header_value in headers:
+                        add_header(key=name, value=header_value)
+                if ack_ids is not None:
+                    record.ack_id = next(ack_ids)
+                    record.delivery_count = delivery_count
+            yield response.SerializeToString()
+            response = pb.SubscribeResponse()
     yield response.SerializeToString()
 
 

@@ -200,7 +200,10 @@ def _refuse(
 
 
 def _read_bytes(payload: bytes, position: int) -> tuple[bytes | None, int]:
-    length, position = read_varint(payload, position)
+    if (length := ONE_BYTE_DECODED[payload[position]]) is None:
+        length, position = read_varint(payload, position)
+    else:
+        position += 1
     if length < 0:
         if length != -1:
             raise InvalidRecordError(f"a length of {length}; only -1 (null) may be negative")

@@ -10,14 +10,13 @@ DESCRIPTOR: _descriptor.FileDescriptor
 class ForwardRequest(_message.Message):
     __slots__ = ("runs", "broker_id")
     class Run(_message.Message):
-        __slots__ = ("number", "topic", "partition", "topic_id", "leader_epoch", "batches", "in_wave", "uses_reserve")
+        __slots__ = ("number", "topic", "partition", "topic_id", "leader_epoch", "batches", "uses_reserve")
         NUMBER_FIELD_NUMBER: _ClassVar[int]
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         BATCHES_FIELD_NUMBER: _ClassVar[int]
-        IN_WAVE_FIELD_NUMBER: _ClassVar[int]
         USES_RESERVE_FIELD_NUMBER: _ClassVar[int]
         number: int
         topic: str
@@ -25,9 +24,8 @@ class ForwardRequest(_message.Message):
         topic_id: bytes
         leader_epoch: int
         batches: _containers.RepeatedScalarFieldContainer[bytes]
-        in_wave: bool
         uses_reserve: bool
-        def __init__(self, number: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., batches: _Optional[_Iterable[bytes]] = ..., in_wave: _Optional[bool] = ..., uses_reserve: _Optional[bool] = ...) -> None: ...
+        def __init__(self, number: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., batches: _Optional[_Iterable[bytes]] = ..., uses_reserve: _Optional[bool] = ...) -> None: ...
     RUNS_FIELD_NUMBER: _ClassVar[int]
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     runs: _containers.RepeatedCompositeFieldContainer[ForwardRequest.Run]

@@ -23,7 +23,6 @@ class Forwarder(Protocol):
         *,
         timeout_ms: int,
         topic_id: TopicId | None = None,
-        in_wave: bool = False,
         uses_reserve: bool = False,
     ) -> asyncio.Future[PartitionAppended]:
         """Queue one batch, as ``BatchBuilder.build`` returns it; the future is its commit.
@@ -31,7 +30,6 @@ class Forwarder(Protocol):
         A partition's batches are appended in the order of the calls. The batch is not changed, so
         one with a producer id and a sequence number is appended once; any other may be appended
         again by a retry. With ``topic_id``, a new topic of the same name does not get the batch.
-        With ``in_wave``, the leader may hold it briefly, to share a round with other brokers.
         With ``uses_reserve``, a full disk accepts it, and it overtakes batches without that flag.
 
         This method never raises. Cancelling the future withdraws a batch that was not sent yet.

@@ -123,7 +123,6 @@ class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
                 topic_id=run.topic_id.bytes,
                 leader_epoch=run.leader_epoch,
                 batches=run.batches,
-                in_wave=run.in_wave,
                 uses_reserve=run.uses_reserve,
             )
         return request
@@ -175,9 +174,9 @@ class _ServedCall(ServingEnd[pb.ForwardRequest, _Results]):
         async with self._tasks:
             await super().serve(messages, context)
 
-    def _receive(self, message: pb.ForwardRequest, origin: BrokerId) -> None:
+    def _receive(self, message: pb.ForwardRequest, _origin: BrokerId) -> None:
         for each in message.runs:
-            appending = self._append(each.number, _run(each, origin))
+            appending = self._append(each.number, _run(each))
             self._running[each.number] = self._tasks.create_task(appending)
 
     async def _append(self, number: int, run: Run) -> None:
@@ -201,11 +200,11 @@ class _ServedCall(ServingEnd[pb.ForwardRequest, _Results]):
         return response
 
 
-def _run(run: pb.ForwardRequest.Run, source: BrokerId) -> Run:
+def _run(run: pb.ForwardRequest.Run) -> Run:
     try:
         topic_id = TopicId(UUID(bytes=run.topic_id))
     except ValueError:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
     name = TopicPartition(run.topic, run.partition)
     epoch = LeaderEpoch(run.leader_epoch)
-    return Run(name, topic_id, epoch, list(run.batches), run.in_wave, source, run.uses_reserve)
+    return Run(name, topic_id, epoch, list(run.batches), run.uses_reserve)

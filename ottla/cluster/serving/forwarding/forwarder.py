@@ -1,9 +1,9 @@
-"""Queues batches by partition, and sends them to each partition's current leader.
+"""Sends queued records to the current leaders of their partitions.
 
-A partition with queued batches has one task, and one run in flight: everything that was queued
-while the previous run was being committed. That keeps the order through retries, and makes many
-small appends cost few messages. Partitions do not wait for each other. Batches that may use the
-disk reserve have their own queue, so that they do not wait behind those that a full disk rejects.
+A partition has one queue, and one run in flight, which keeps the order through retries. Between
+its runs, it waits for the next flight (:mod:`ottla.cluster.serving.forwarding.flights`). Batches
+that may use the disk reserve have their own queue, so that they do not wait behind those that a
+full disk rejects.
 
 A run, or the pause before a retry, is abandoned when the partition gets a new leader. The abandoned
 run names the old leader epoch, so it cannot arrive late at a later leader.
@@ -12,42 +12,39 @@ run names the old leader epoch, so it cannot arrive late at a later leader.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
-from typing import Final, NamedTuple
+import sys
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import count
+from typing import Any, Final, NamedTuple, cast
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionAppended
-from ottla.cluster.serving.forwarding.leader import Leader, Run, is_transient
+from ottla.cluster.serving.forwarding.flights import Flights
+from ottla.cluster.serving.forwarding.leader import Leader, Run
+from ottla.cluster.serving.forwarding.partition_queue import Destination, PartitionQueue
+from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.model.errors import (
     BrokerNotAvailableError,
     LeaderNotAvailableError,
     OttlaError,
-    RequestTimedOutError,
-    Result,
     ThrottlingQuotaExceededError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, MIB
 from ottla.record.batch import read_header
 from ottla.runtime.backoff import backoff_delay_ms
+from ottla.runtime.clock import Clock
+from ottla.runtime.purgatory import Purgatory
 
-RUN_BYTES_MAX: Final = 1 * MIB
-"""The size of a run, unless its first batch is larger."""
-
-RUN_BATCHES_MAX: Final = 200
-"""Batches in a run. A leader appends them without yielding, in a few milliseconds."""
-
-BATCH_OVERHEAD_BYTES: Final = 600
-"""Memory of a queued batch besides its bytes: its future and its timer."""
+BATCH_OVERHEAD_BYTES: Final = 1_500
+"""Memory of an appended batch besides its bytes: its future, its deadline and its chunk."""
 
 PARTITION_SHARE: Final = 8
-"""One partition may fill one part in this many of the forwarder's memory."""
+"""One partition may fill one part in this many of the memory for appended batches."""
 
 RETRY_MIN_MS: Final = 20
 RETRY_MAX_MS: Final = 500
@@ -55,30 +52,17 @@ RETRY_MAX_MS: Final = 500
 
 
 class _Leadership(NamedTuple):
-    topic_id: TopicId
     leader: BrokerId
     epoch: LeaderEpoch
 
 
-class _Queued(Struct):
-    batch: bytes
-    producer_id: int
-    topic_id: TopicId
-    committed: asyncio.Future[PartitionAppended]
-    timer: asyncio.TimerHandle
-    in_wave: bool
+class _Partition(Struct):
+    """A partition with queued chunks. It has an attempt, or waits for a flight."""
 
-
-class _Queue(Struct):
-    """The batches of one partition; those in flight are at the front."""
-
-    name: TopicPartition
-    uses_reserve: bool
-    batches: deque[_Queued] = field(default_factory=deque)
-    size_bytes: int = 0
-    failure: OttlaError | None = None
-    """Why the latest run failed."""
-    attempt: tuple[asyncio.Timeout, _Leadership] | None = None
+    queue: PartitionQueue
+    leadership: _Leadership | None = None
+    attempt: asyncio.Task[None] | None = None
+    failures: int = 0
 
 
 class BrokerForwarder:
@@ -89,28 +73,38 @@ class BrokerForwarder:
         metadata: MetadataCache,
         *,
         leader_at: Callable[[BrokerId], Leader],
+        clock: Clock,
+        producer_id: int,
         bytes_max: int,
     ) -> None:
-        """Queue at most ``bytes_max``, or one larger batch."""
+        """Shared batches get ``producer_id``, which no other run of a broker may have.
+
+        :meth:`append` queues at most ``bytes_max``, or one larger batch.
+        """
         self._metadata = metadata
         self._leader_at = leader_at
+        self._clock = clock
+        self._producer_id = producer_id
+        self._numbers = count(1)
         self._bytes_max = bytes_max
-        self._queues: dict[tuple[TopicPartition, bool], _Queue] = {}
+        self._partitions: dict[Destination, _Partition] = {}
+        self._flights = Flights(self._send)
+        # The bounds on memory limit the number of requests.
+        self._deadlines: Purgatory[None] = Purgatory(clock, waiters_max=sys.maxsize)
         self._tasks: asyncio.TaskGroup | None = None
         self.queued_bytes = 0
-        metadata.subscribe(self._abandon_outdated)
+        metadata.subscribe(self._follow_leaders)
 
     async def run(self) -> None:
-        """Forward until cancelled; batches that are still queued then fail."""
+        """Forward until cancelled; records that are still queued then fail."""
         async with asyncio.TaskGroup() as tasks:
             self._tasks = tasks
             try:
                 await asyncio.Event().wait()
             finally:
                 self._tasks = None
-                for queue in self._queues.values():
-                    for queued in queue.batches:
-                        _settle(queued, _not_running())
+                for partition in list(self._partitions.values()):
+                    self._redirect(partition)
 
     def append(
         self,
@@ -119,161 +113,150 @@ class BrokerForwarder:
         *,
         timeout_ms: int,
         topic_id: TopicId | None = None,
-        in_wave: bool = False,
         uses_reserve: bool = False,
     ) -> asyncio.Future[PartitionAppended]:
-        loop = asyncio.get_running_loop()
-        committed: asyncio.Future[PartitionAppended] = loop.create_future()
-        size_bytes = len(batch) + BATCH_OVERHEAD_BYTES
-        try:
-            producer_id = read_header(batch, 0).producer_id
-            leadership = _leadership(self._metadata.image, topic_partition)
-            if leadership is None or topic_id not in (None, leadership.topic_id):
-                raise _unknown(topic_partition)
-            queue = self._queue_with_space(topic_partition, size_bytes, uses_reserve=uses_reserve)
-        except OttlaError as error:
-            committed.set_exception(error.with_traceback(None))
-            return committed
-        timer = loop.call_later(timeout_ms / 1000, _expire, committed, queue, timeout_ms)
-        queue.batches.append(
-            _Queued(batch, producer_id, leadership.topic_id, committed, timer, in_wave)
+        name, number = topic_partition
+        chunk = Chunk(number, batch, size_bytes=len(batch) + BATCH_OVERHEAD_BYTES)
+        request = PendingChunks(
+            [chunk],
+            timeout_ms=timeout_ms,
+            result=lambda: cast("PartitionAppended", chunk.appended),
+            released=self._released,
         )
-        queue.size_bytes += size_bytes
-        self.queued_bytes += size_bytes
-        return committed
+        try:
+            read_header(batch, 0)
+            if (topic := self._metadata.image.topics.get(name)) is None:
+                raise _unknown(topic_partition)
+            destination = Destination(topic_partition, topic_id or topic.topic_id, uses_reserve)
+            self._check_space(destination, chunk.size_bytes)
+        except OttlaError as error:
+            request.fail(error.with_traceback(None))
+        else:
+            self.queued_bytes += chunk.size_bytes
+            self._queue([destination], [chunk], request, timeout_ms)
+        return request.future
 
-    def _queue_with_space(
-        self, name: TopicPartition, size_bytes: int, *, uses_reserve: bool
-    ) -> _Queue:
+    def send(
+        self,
+        topic: str,
+        topic_id: TopicId,
+        chunks: Sequence[Chunk],
+        request: PendingChunks[Any],
+        *,
+        left_ms: int,
+    ) -> None:
+        """Queue the chunks of a request, whose memory the caller bounds."""
+        destinations = [
+            Destination(TopicPartition(topic, chunk.partition), topic_id, uses_reserve=False)
+            for chunk in chunks
+        ]
+        self._queue(destinations, chunks, request, left_ms)
+
+    def _check_space(self, destination: Destination, size_bytes: int) -> None:
         """Half of the memory is kept for idle partitions, so unavailable ones cannot fill it."""
-        if self._tasks is None:
-            raise _not_running()
-        queue, total_bytes = self._queues.get((name, uses_reserve)), self.queued_bytes + size_bytes
-        if queue is None or not queue.batches:
+        partition, total_bytes = self._partitions.get(destination), self.queued_bytes + size_bytes
+        if partition is None:
             is_full = self.queued_bytes > 0 and total_bytes > self._bytes_max
         else:
             is_full = (
                 total_bytes > self._bytes_max // 2
-                or queue.size_bytes + size_bytes > self._bytes_max // PARTITION_SHARE
+                or partition.queue.size_bytes + size_bytes > self._bytes_max // PARTITION_SHARE
             )
         if is_full:
             raise ThrottlingQuotaExceededError(
-                f"this broker cannot queue more records for {name}: {self.queued_bytes} bytes "
-                "are waiting for partition leaders; retry later"
+                f"this broker cannot queue more records for {destination.name}: "
+                f"{self.queued_bytes} bytes are waiting for partition leaders; retry later"
             )
-        if queue is None:
-            queue = self._queues[name, uses_reserve] = _Queue(name, uses_reserve)
-            self._tasks.create_task(self._drain(queue))
-        return queue
 
-    async def _drain(self, queue: _Queue) -> None:
-        failures = 0
-        while (leadership := self._prune(queue)) is not None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(None) as attempt:
-                    queue.attempt = attempt, leadership
-                    queue.failure = await self._send(queue, leadership)
-                    if queue.failure is not None:
-                        delay_ms = backoff_delay_ms(failures, RETRY_MIN_MS, RETRY_MAX_MS)
-                        await asyncio.sleep(delay_ms / 1000)
-                        failures += 1
-                        continue
-            failures = 0
-        del self._queues[queue.name, queue.uses_reserve]
+    def _released(self, chunk: Chunk) -> None:
+        self.queued_bytes -= chunk.size_bytes
 
-    def _prune(self, queue: _Queue) -> _Leadership | None:
-        """Remove finished batches at the front; return where to send the rest, if any are left."""
-        queue.attempt = None
-        while queue.batches:
-            first = queue.batches[0]
-            if not first.committed.done():
-                leadership = _leadership(self._metadata.image, queue.name)
-                if leadership is not None and leadership.topic_id == first.topic_id:
-                    return leadership
-                _settle(first, _unknown(queue.name))
-            queue.batches.popleft().timer.cancel()
-            size_bytes = len(first.batch) + BATCH_OVERHEAD_BYTES
-            queue.size_bytes -= size_bytes
-            self.queued_bytes -= size_bytes
-        return None
-
-    async def _send(self, queue: _Queue, leadership: _Leadership) -> OttlaError | None:
-        """Send one run; return the failure if some of it must be retried."""
-        if leadership.leader == NO_BROKER:
-            return LeaderNotAvailableError("it has no leader")
-        sent = _next_run(queue)
-        batches = [each.batch for each in sent]
-        run = Run(
-            queue.name,
-            leadership.topic_id,
-            leadership.epoch,
-            batches,
-            sent[0].in_wave,
-            uses_reserve=queue.uses_reserve,
+    def _queue(
+        self,
+        destinations: Sequence[Destination],
+        chunks: Sequence[Chunk],
+        request: PendingChunks[Any],
+        left_ms: int,
+    ) -> None:
+        deadline = self._deadlines.watch(
+            (),
+            deadline_ms=self._clock.now_ms() + left_ms,
+            done=lambda _: self._expire(request, destinations),
         )
-        results = await self._leader_at(leadership.leader).append(run)
-        failure = None
-        for queued, result in zip(sent, results, strict=True):
-            if isinstance(result, OttlaError) and is_transient(result):
-                failure = result
-            else:
-                _settle(queued, result)
-        return failure
+        self._flights.new_requests += 1
+        request.on_released = partial(self._deadlines.cancel, deadline)
+        for destination, chunk in zip(destinations, chunks, strict=True):
+            if (partition := self._partitions.get(destination)) is not None:
+                partition.queue.add(chunk, request)
+                continue
+            queue = PartitionQueue(destination, self._producer_id, self._numbers)
+            queue.add(chunk, request)
+            partition = self._partitions[destination] = _Partition(queue)
+            self._enqueue(partition)
 
-    def _abandon_outdated(self, image: ClusterImage) -> None:
-        for queue in self._queues.values():
-            if queue.attempt is not None:
-                attempt, leadership = queue.attempt
-                if self._tasks is not None and leadership != _leadership(image, queue.name):
-                    queue.attempt = None
-                    attempt.reschedule(asyncio.get_running_loop().time())
+    def _expire(self, request: PendingChunks[Any], destinations: Sequence[Destination]) -> None:
+        """Name a partition that is failing, if there is one."""
+        queues = [self._partitions[each].queue for each in destinations if each in self._partitions]
+        queue = max(queues, key=lambda each: each.failure is not None)
+        request.expire(str(queue.destination.name), queue.failure)
+
+    def _enqueue(self, partition: _Partition) -> None:
+        """Let a partition wait for the next flight, or forget it."""
+        queue, destination = partition.queue, partition.queue.destination
+        partition.attempt = None
+        partition.leadership = _leadership(self._metadata.image, destination)
+        if self._tasks is None:
+            queue.fail_all(_not_running())
+        elif partition.leadership is None:
+            queue.fail_all(_unknown(destination.name))
+        elif not queue.is_empty:
+            self._flights.add(queue, partition.leadership.leader)
+            return
+        del self._partitions[destination]
+
+    def _send(self, queue: PartitionQueue) -> None:
+        assert self._tasks is not None
+        partition = self._partitions[queue.destination]
+        partition.attempt = self._tasks.create_task(self._attempt(partition, queue.next_run()))
+
+    async def _attempt(self, partition: _Partition, batches: list[bytes]) -> None:
+        assert partition.leadership is not None
+        (leader, epoch), queue = partition.leadership, partition.queue
+        if leader == NO_BROKER or not batches:
+            queue.settle([LeaderNotAvailableError("it has no leader")] * len(batches))
+        else:
+            name, topic_id, uses_reserve = queue.destination
+            run, began_ms = Run(name, topic_id, epoch, batches, uses_reserve), self._clock.now_ms()
+            queue.settle(await self._leader_at(leader).append(run))
+            self._flights.responded(leader, (self._clock.now_ms() - began_ms) / 1000)
+        if queue.failure is not None:
+            self._flights.landed(queue)
+            delay_ms = backoff_delay_ms(partition.failures, RETRY_MIN_MS, RETRY_MAX_MS)
+            await asyncio.sleep(delay_ms / 1000)
+        partition.failures = 0 if queue.failure is None else partition.failures + 1
+        self._enqueue(partition)
+        self._flights.landed(queue)
+
+    def _follow_leaders(self, image: ClusterImage) -> None:
+        for destination, partition in list(self._partitions.items()):
+            if partition.leadership != _leadership(image, destination):
+                self._redirect(partition)
+
+    def _redirect(self, partition: _Partition) -> None:
+        """Abandon a partition's attempt, or its place in the next flight, and begin again."""
+        if partition.attempt is not None:
+            partition.attempt.cancel()
+        self._flights.waiting.pop(partition.queue, None)
+        partition.failures = 0
+        self._enqueue(partition)
+        self._flights.landed(partition.queue)
 
 
-def _next_run(queue: _Queue) -> list[_Queued]:
-    """Return the first batches; of one producer, only as many as a leader recognises in a retry."""
-    run: list[_Queued] = []
-    by_producer: dict[int, int] = {}
-    size_bytes = 0
-    for queued in queue.batches:
-        if queued.committed.done():
-            continue
-        size_bytes += len(queued.batch)
-        if queued.producer_id >= 0:
-            count = by_producer[queued.producer_id] = by_producer.get(queued.producer_id, 0) + 1
-            if count > BATCHES_REMEMBERED_PER_PRODUCER:
-                break
-        if run and (size_bytes > RUN_BYTES_MAX or len(run) == RUN_BATCHES_MAX):
-            break
-        run.append(queued)
-    return run
-
-
-def _leadership(image: ClusterImage, name: TopicPartition) -> _Leadership | None:
-    part = image.partition(name)
-    if part is None:
+def _leadership(image: ClusterImage, destination: Destination) -> _Leadership | None:
+    part = image.partition(destination.name)
+    if part is None or image.topics[destination.name.topic].topic_id != destination.topic_id:
         return None
-    return _Leadership(image.topics[name.topic].topic_id, part.leader, part.leader_epoch)
-
-
-def _settle(queued: _Queued, result: Result[PartitionAppended]) -> None:
-    queued.timer.cancel()
-    if queued.committed.done():
-        return
-    if isinstance(result, OttlaError):
-        queued.committed.set_exception(result)
-    else:
-        queued.committed.set_result(result)
-
-
-def _expire(committed: asyncio.Future[PartitionAppended], queue: _Queue, timeout_ms: int) -> None:
-    if not committed.done():
-        why = "" if queue.failure is None else f" ({queue.failure})"
-        committed.set_exception(
-            RequestTimedOutError(
-                f"the records for {queue.name} were not committed within {timeout_ms} ms{why}; "
-                "they may still be committed"
-            )
-        )
+    return _Leadership(part.leader, part.leader_epoch)
 
 
 def _unknown(name: TopicPartition) -> OttlaError:

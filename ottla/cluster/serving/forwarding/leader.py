@@ -21,9 +21,8 @@ from ottla.cluster.api.services import (
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.repeats import confirm_repeat
-from ottla.cluster.serving.forwarding.wave_barrier import WaveBarrier
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
-from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicId, TopicPartition
+from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
 from ottla.record.batch import RecordBatch
 from ottla.replication.leader import ACKS_ALL
 
@@ -40,10 +39,6 @@ class Run(Struct, frozen=True):
     topic_id: TopicId
     leader_epoch: LeaderEpoch
     batches: Sequence[bytes]
-    in_wave: bool = False
-    """Whether it waits at the leader's :class:`WaveBarrier`."""
-    source: BrokerId = NO_BROKER
-    """The broker that sent it, if that is not the leader itself."""
     uses_reserve: bool = False
     """See :attr:`PartitionToAppend.uses_reserve`."""
 
@@ -82,11 +77,8 @@ class LocalLeader:
         self._readers = readers
         self._partitions = partitions
         self._produce = produce
-        self._waves = WaveBarrier()
 
     async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
-        if run.in_wave:
-            await self._waves.hold(run.source)
         begun: list[Result[PendingProduce]] = []
         for batch in run.batches:
             try:

@@ -34,11 +34,12 @@ from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import QuotasService
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.serving.forwarding.partition_queue import builder_for
 from ottla.cluster.serving.keys import requests
 from ottla.cluster.serving.keys.pages import page_bytes, read_page
 from ottla.cluster.serving.keys.routing import KeyRouter
 from ottla.cluster.serving.publish.memory import PublishMemory
-from ottla.cluster.serving.publish.plan import builder_for, check_fields
+from ottla.cluster.serving.publish.plan import check_fields
 from ottla.cluster.serving.publish.service import RECORD_MEMORY_BYTES
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import (

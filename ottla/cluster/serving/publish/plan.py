@@ -1,4 +1,4 @@
-"""Checks a request, and divides its records into *chunks*: consecutive records of one partition.
+"""Checks a request, encodes its records, and divides them into chunks for the forwarder.
 
 The leader's checks are made here first, with the same functions. So an invalid record fails its
 request before anything is appended, and does not fail a batch that other requests share.
@@ -10,30 +10,27 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 from zlib import crc32
 
-from msgspec import Struct, field
-
 from ottla.cluster.api.publish import (
     PUBLISH_HEADERS_MAX,
     PUBLISH_RECORDS_MAX,
     Publication,
+    Published,
     RecordToPublish,
 )
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.cluster.serving.forwarding.pending import BATCH_RECORDS_MAX, Chunk
 from ottla.model.errors import InvalidRecordError, InvalidRequestError, RefusedBatchError
-from ottla.model.ids import NO_BROKER
+from ottla.model.ids import NO_BROKER, NO_OFFSET, Offset
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
-from ottla.model.publishers import NUMBER_MAX, epoch_and_sequence
+from ottla.model.publishers import NUMBER_MAX
 from ottla.record.batch import HEADER_BYTES, RecordBatch
-from ottla.record.builder import BatchBuilder, size_upper_bound
+from ottla.record.builder import PREFIX_BYTES_MAX, BatchBuilder, EncodedRecord, encode_fields
 from ottla.record.key_placement import key_rejection
 from ottla.record.validation import RecordCheck, check_batch_size, checked_records
 from ottla.runtime.clock import BrokerClock
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
-
-BATCH_UNITS_MAX: Final = 2_000
-"""The work of building a shared batch, which is done in one piece: 2,000 small records."""
 
 BATCH_BYTES_MAX: Final = 512 * KIB
 """The size of a shared batch, if the topic allows that much."""
@@ -41,20 +38,8 @@ BATCH_BYTES_MAX: Final = 512 * KIB
 STICKY_MS: Final = 10
 """Unnumbered records without a key go to one partition for this long, so they share batches."""
 
-_OVERESTIMATE_BYTES: Final = 27
-"""By how much ``size_upper_bound`` exceeds the size of an ordinary record."""
-
-
-class PublishChunk(Struct):
-    """Records of one request that go into the same batch."""
-
-    partition: int
-    records: list[RecordToPublish] = field(default_factory=list)
-    indexes: list[int] = field(default_factory=list)
-    """Where each record is in the request."""
-    size_bytes: int = 0
-    """An upper bound of their size in a batch."""
-    units: int = 0
+_OVERESTIMATE_BYTES: Final = 16
+"""By how much ``PREFIX_BYTES_MAX`` exceeds the prefix of an ordinary record."""
 
 
 class Plan:
@@ -71,17 +56,17 @@ class Plan:
         self.settings: Final = settings
         self.wall_ms: Final = clock.wall_ms()
         self._clock = clock
-        self.chunks: Final[list[PublishChunk]] = []
+        self.chunks: Final[list[Chunk]] = []
         self.record_count = 0
         self.size_bytes = 0
         rules = settings.rules
         self._topic_bytes_max = min(rules.max_message_bytes, rules.segment_bytes) - HEADER_BYTES
-        self.batch_bytes_max: Final = min(BATCH_BYTES_MAX, self._topic_bytes_max)
+        self._batch_bytes_max = min(BATCH_BYTES_MAX, self._topic_bytes_max)
         self.keyless_partition: int | None = None
         """Chosen for the first record without a key."""
         self._is_numbered = bool(publication.publisher)
-        self._open: dict[int, PublishChunk] = {}
-        self._unchecked: list[RecordToPublish] = []
+        self._open: dict[int, Chunk] = {}
+        self._unchecked: list[EncodedRecord] = []
         self._needs_check = settings.is_compacted or bool(settings.parts_with_schema)
 
     @property
@@ -104,31 +89,41 @@ class Plan:
             count = len(self.topic.partitions)
             if rejection := key_rejection(record.key, partition, count):
                 raise InvalidRecordError(f"record {index}: {rejection}")
-        size_bytes = size_upper_bound(record.key, record.value, record.headers) - HEADER_BYTES
-        units = 1 + len(record.headers) + size_bytes // KIB
+        if (timestamp_ms := record.timestamp_ms) is None:
+            timestamp_ms = self.wall_ms
+        else:
+            self._needs_check = True
+        fields = encode_fields(record.key, record.value, record.headers)
+        encoded, size_bytes = (fields, timestamp_ms), PREFIX_BYTES_MAX + len(fields)
         if size_bytes > self._topic_bytes_max:
-            fill(builder := BatchBuilder(), [record], self.wall_ms)  # This copies nothing.
-            self.check_size(builder.size_bytes)
+            self.check_size(_filled([encoded]).size_bytes)
         chunk = self._open.get(partition)
         if chunk is None or not (
             self._is_numbered
             or (
-                chunk.size_bytes + size_bytes <= self.batch_bytes_max
-                and chunk.units + units <= BATCH_UNITS_MAX
+                chunk.size_bytes + size_bytes <= self._batch_bytes_max
+                and len(chunk.records) < BATCH_RECORDS_MAX
             )
         ):
-            chunk = self._open[partition] = PublishChunk(partition)
+            chunk = self._open[partition] = Chunk(partition, batch_bytes_max=self._batch_bytes_max)
             self.chunks.append(chunk)
-        chunk.records.append(record)
+        chunk.records.append(encoded)
         chunk.indexes.append(index)
         chunk.size_bytes += size_bytes
-        chunk.units += units
         self.size_bytes += size_bytes
         self.record_count = index + 1
-        self._unchecked.append(record)
-        if record.timestamp_ms is not None:
-            self._needs_check = True
-        return units
+        self._unchecked.append(encoded)
+        return 1 + len(record.headers) + size_bytes // KIB
+
+    def published(self) -> Published:
+        """Return the request's result, once all its chunks are committed."""
+        positions, is_repeat = [(-1, NO_OFFSET)] * self.record_count, False
+        for chunk in self.chunks:
+            assert chunk.appended is not None
+            is_repeat |= chunk.appended.is_repeat
+            for offset, index in enumerate(chunk.indexes, chunk.appended.base_offset):
+                positions[index] = chunk.partition, Offset(offset)
+        return Published(positions, len(self.topic.partitions), is_repeat)
 
     def check_records(self, schema_check: RecordCheck | None) -> None:
         """Check keys, timestamps and schema ids of the records added since the last success."""
@@ -136,8 +131,8 @@ class Plan:
             self._check(self._unchecked, schema_check)
         self._unchecked = []
 
-    def _check(self, records: Sequence[RecordToPublish], schema_check: RecordCheck | None) -> None:
-        batch = RecordBatch.at(build(records, self.wall_ms))
+    def _check(self, records: Sequence[EncodedRecord], schema_check: RecordCheck | None) -> None:
+        batch = RecordBatch.at(_filled(records).build())
         try:
             checked_records(
                 batch,
@@ -192,12 +187,6 @@ def choose_keyless_partition(publication: Publication, topic: TopicImage, *, wal
     return first
 
 
-def builder_for(producer_id: int, number: int) -> BatchBuilder:
-    """Return a builder for a publisher's batch."""
-    epoch, sequence = epoch_and_sequence(number)
-    return BatchBuilder(producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence)
-
-
 def fill(builder: BatchBuilder, records: Iterable[RecordToPublish], wall_ms: int) -> None:
     """Append records; those without a timestamp get ``wall_ms``."""
     append = builder.append
@@ -211,8 +200,8 @@ def fill(builder: BatchBuilder, records: Iterable[RecordToPublish], wall_ms: int
         )
 
 
-def build(records: Sequence[RecordToPublish], wall_ms: int) -> bytes:
+def _filled(records: Iterable[EncodedRecord]) -> BatchBuilder:
     """Return a batch without a producer, to be checked."""
     builder = BatchBuilder()
-    fill(builder, records, wall_ms)
-    return builder.build()
+    builder.extend(records)
+    return builder

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, TypeAlias
 
 from ottla.cluster.api.publish import Publication, Published
-from ottla.cluster.serving.publish.pending import PendingPublication
+from ottla.cluster.serving.forwarding.pending import PendingChunks
 from ottla.model.errors import OperationNotAttemptedError, OttlaError
 from ottla.model.limits import MIB
 
@@ -22,7 +22,7 @@ STREAM_BYTES_MAX: Final = 2 * MIB
 STREAM_REQUESTS_MAX: Final = 2_000
 """A stream waits while this many bytes or requests are unacknowledged."""
 
-Prepared: TypeAlias = Callable[[], PendingPublication]
+Prepared: TypeAlias = Callable[[], PendingChunks[Published]]
 """Sends a request that has passed all checks."""
 
 
@@ -31,7 +31,7 @@ class BrokerPublishStream:
 
     def __init__(self, prepare: Callable[[Publication], Awaitable[Prepared]]) -> None:
         self._prepare = prepare
-        self._pending: deque[PendingPublication] = deque()
+        self._pending: deque[PendingChunks[Published]] = deque()
         self._pending_bytes = 0
         self._was_numbered = False
         self._has_failed = False
@@ -61,6 +61,8 @@ class BrokerPublishStream:
         request.on_failure = self._fail_after
         self._pending.append(request)
         self._pending_bytes += request.size_bytes
+        if request.future.done():  # It could not be queued.
+            self._fail_after(request)
         return request.future
 
     async def _wait_while(self, must_wait: Callable[[], bool]) -> None:
@@ -75,7 +77,7 @@ class BrokerPublishStream:
         if self._has_failed:
             raise _earlier_request_failed()
 
-    def _fail_after(self, failed: PendingPublication) -> None:
+    def _fail_after(self, failed: PendingChunks[Published]) -> None:
         self._has_failed = True
         while (last := self._pending.pop()) is not failed:
             last.on_failure = None

@@ -7,6 +7,7 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from concurrent.futures import Executor
+from itertools import accumulate
 from operator import itemgetter
 from typing import Final
 
@@ -26,8 +27,8 @@ from ottla.runtime.scheduler import give_way
 CHUNK_BYTES_MAX: Final = 8 * MIB
 """Decoded records of one read. The rest of a batch that expands further is read again."""
 
-_STEP_BYTES: Final = 8 * KIB
-"""Decoded between two looks at the time: some twenty small records."""
+_STEP_BYTES: Final = 32 * KIB
+"""Decoded between two looks at the time: about a hundred small records."""
 
 INLINE_DECOMPRESSED_BYTES_MAX: Final = 1 * MIB
 """A batch that expands further is decompressed on a thread, one at a time."""
@@ -66,11 +67,12 @@ class Chunk:
         """The size of all records."""
         return self._sizes[-1]
 
-    def add(self, record: Record, size_bytes: int) -> None:
-        """Append a record."""
-        self.records.append(record)
-        self._sizes.append(self._sizes[-1] + size_bytes)
-        self.next_offset = record.offset + 1
+    def extend(self, records: list[Record], sizes: list[int]) -> None:
+        """Append records, each with its size."""
+        if records:
+            self.records.extend(records)
+            self._sizes.extend(accumulate(sizes, initial=self._sizes.pop()))
+            self.next_offset = records[-1].offset + 1
 
     def index_of(self, offset: int) -> int:
         """Return the index of the first record at or after an offset."""
@@ -151,22 +153,28 @@ class _Decoding:
         """Add the wanted records of one batch; return whether the chunk has room for more."""
         chunk, end_offset = self.chunk, self.end_offset
         offset, room_bytes = chunk.offset, CHUNK_BYTES_MAX - chunk.size_bytes
-        for record in records:
-            if record.offset >= end_offset:
-                break
-            size_bytes = size_of(record)
-            if record.offset >= offset:
-                if size_bytes > DECODED_RECORD_BYTES_MAX:
-                    raise MessageTooLargeError(
-                        f"the record at offset {record.offset} has {size_bytes} bytes, and the "
-                        f"limit is {DECODED_RECORD_BYTES_MAX}"
-                    )
-                chunk.add(record, size_bytes)
-                room_bytes -= size_bytes
-                if room_bytes <= 0:
-                    return False
-            self._step_bytes += size_bytes
-            if self._step_bytes >= _STEP_BYTES:
-                self._step_bytes = 0
-                await give_way()
+        wanted: list[Record] = []
+        sizes: list[int] = []
+        try:
+            for record in records:
+                if record.offset >= end_offset:
+                    break
+                size_bytes = size_of(record)
+                if record.offset >= offset:
+                    if size_bytes > DECODED_RECORD_BYTES_MAX:
+                        raise MessageTooLargeError(
+                            f"the record at offset {record.offset} has {size_bytes} bytes, and the "
+                            f"limit is {DECODED_RECORD_BYTES_MAX}"
+                        )
+                    wanted.append(record)
+                    sizes.append(size_bytes)
+                    room_bytes -= size_bytes
+                    if room_bytes <= 0:
+                        return False
+                self._step_bytes += size_bytes
+                if self._step_bytes >= _STEP_BYTES:
+                    self._step_bytes = 0
+                    await give_way()
+        finally:
+            chunk.extend(wanted, sizes)
         return True

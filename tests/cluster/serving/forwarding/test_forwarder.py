@@ -19,6 +19,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
+from ottla.runtime.system_clock import SystemClock
 from tests.batches import batch as raw_batch
 
 WEB = [TopicPartition("web", number) for number in range(20)]
@@ -59,7 +60,11 @@ class Setup:
         self.metadata = MetadataCache(image())
         self.leaders = {1: Leader(), 2: Leader()}
         self.forwarder = BrokerForwarder(
-            self.metadata, leader_at=self.leaders.__getitem__, bytes_max=800_000
+            self.metadata,
+            leader_at=self.leaders.__getitem__,
+            clock=SystemClock(),
+            producer_id=7,
+            bytes_max=800_000,
         )
         self.running = asyncio.create_task(self.forwarder.run())
         self.futures = []
@@ -85,13 +90,13 @@ async def setup():
 async def test_batches_queued_during_a_run_are_sent_together_in_order(setup):
     setup.append(batch())
     _, respond = await setup.next_run()
-    later = [batch(b"%d" % number) for number in range(64)]
+    later = [batch(b"%d" % number) for number in range(50)]
     futures = [setup.append(each) for each in later]
     respond([APPENDED])
     run, respond = await setup.next_run()
-    respond([PartitionAppended(n, n + 1, -1, 0) for n in range(64)])
+    respond([PartitionAppended(n, n + 1, -1, 0) for n in range(50)])
     assert run.batches == later
-    assert [each.base_offset for each in await asyncio.gather(*futures)] == list(range(64))
+    assert [each.base_offset for each in await asyncio.gather(*futures)] == list(range(50))
 
 
 async def test_batch_that_may_use_the_disk_reserve_does_not_wait_behind_others(setup):
@@ -111,8 +116,10 @@ async def test_a_transient_failure_is_retried_before_later_batches(setup):
     _, respond = await setup.next_run()
     setup.append(third)
     respond([APPENDED, NotEnoughReplicasError("few")])
-    run, _ = await setup.next_run()
-    assert run.batches == [second, third]
+    retried, respond = await setup.next_run()
+    respond([APPENDED])
+    later, _ = await setup.next_run()
+    assert (retried.batches, later.batches) == ([second], [third])
 
 
 @pytest.mark.parametrize("error", [MessageTooLargeError, CorruptMessageError])
@@ -140,7 +147,35 @@ async def test_a_run_has_no_more_batches_of_a_producer_than_a_retry_can_repeat(s
     assert len(run.batches) == 5
 
 
-async def test_a_stalled_partition_does_not_delay_another(setup):
+async def iterations():
+    for _ in range(10):
+        await asyncio.sleep(0)
+
+
+async def test_no_partition_waits_for_the_retry_of_another(setup):
+    setup.append(batch())
+    _, respond = await setup.next_run()
+    respond([NotEnoughReplicasError("few")])
+    await setup.next_run()
+
+    setup.append(batch(), WEB[1])
+    await iterations()
+
+    assert setup.leaders[1].runs.qsize() == 1
+
+
+async def test_a_batch_that_waits_for_a_busy_leader_goes_to_the_new_one(setup):
+    setup.append(batch())
+    await setup.next_run()
+    setup.append(batch(), WEB[1])
+
+    setup.metadata.publish(image(leader=2, epoch=1))
+    await iterations()
+
+    assert [setup.leaders[leader].runs.qsize() for leader in (1, 2)] == [0, 2]
+
+
+async def test_a_stalled_partition_does_not_block_another(setup):
     setup.append(batch())
     await setup.next_run()
     committed = setup.append(batch(), WEB[1])

@@ -4,27 +4,22 @@ import pytest
 
 from ottla.cluster.rpc.forwarding import RUN_RESPONSE_TIMEOUT_MS
 from ottla.cluster.serving.forwarding.leader import Run
-from ottla.cluster.serving.forwarding.wave_barrier import WAVE_WAIT_MAX_MS
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.record.builder import BatchBuilder
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
 
 
-def forward(machine, partition, sequences, *, producer_id=7, **options):
+def forward(machine, partition, sequences):
     """Return a list that gets the futures."""
     process, futures = machine.process, []
 
     def append():
         for sequence in sequences:
-            builder = BatchBuilder(
-                producer_id=producer_id, producer_epoch=0, base_sequence=sequence
-            )
+            builder = BatchBuilder(producer_id=7, producer_epoch=0, base_sequence=sequence)
             builder.append(key=None, value=b"v", timestamp_ms=process.clock.wall_ms())
             forwarder = process.broker.wired.forwarding.forwarder
-            futures.append(
-                forwarder.append(partition, builder.build(), timeout_ms=30_000, **options)
-            )
+            futures.append(forwarder.append(partition, builder.build(), timeout_ms=30_000))
 
     process.run("forward", append)
     return futures
@@ -41,19 +36,6 @@ def test_numbered_batches_are_appended_once_and_in_order_although_the_leader_is_
         leader.kill(power=False)
         cluster.until(lambda: all(each.done() for each in futures), 20_000)
         assert [each.result().base_offset for each in futures] == [*range(40), *range(3)]
-
-
-@pytest.mark.parametrize("in_wave", [True, False])
-def test_only_a_batch_of_a_wave_waits_at_the_leader_for_another_broker(in_wave):
-    with running_cluster() as cluster:
-        first, second, leader = cluster.machines
-        (partition,) = cluster.led_by(leader, "lone")
-        forward(first, partition, [0], in_wave=True)
-        forward(second, partition, [0], producer_id=8, in_wave=True)
-        cluster.wait(3 * WAVE_WAIT_MAX_MS)
-        (future,) = forward(first, partition, [1], in_wave=in_wave)
-        cluster.wait(WAVE_WAIT_MAX_MS - 1)
-        assert future.done() != in_wave
 
 
 @pytest.mark.slow

@@ -12,12 +12,10 @@ from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.access.service import BrokerAccessService
-from ottla.cluster.serving.publish.gathering import LARGE_WAVE_MIN, PAUSES_MAX, QUIET_ITERATIONS
+from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.publish.service import (
     FIRST_SLICE_UNITS,
-    GATHER_TIMEOUT_MIN_MS,
     SLICE_UNITS,
-    UNGATHERED_MAX,
     BrokerPublishService,
 )
 from ottla.cluster.serving.publish.stream import STREAM_BYTES_MAX
@@ -30,6 +28,7 @@ from ottla.model.errors import (
     InvalidTimestampError,
     InvalidTopicError,
     MessageTooLargeError,
+    NotEnoughReplicasError,
     OperationNotAttemptedError,
     OutOfOrderSequenceError,
     RequestTimedOutError,
@@ -42,6 +41,7 @@ from ottla.record.records import iterate_records
 from ottla.runtime.scheduler import SLICE_S, Scheduler
 from ottla.runtime.system_clock import SystemClock
 from tests.cluster.world import ManualClock
+from tests.polling import until
 
 NOW_MS = 1_700_000_000_000
 
@@ -50,7 +50,6 @@ class Sent(NamedTuple):
     partition: int
     batch: RecordBatch
     future: asyncio.Future
-    in_wave: bool
 
     @property
     def values(self):
@@ -59,14 +58,19 @@ class Sent(NamedTuple):
     def commit(self, offset=0):
         self.future.set_result(PartitionAppended(offset, offset + len(self.values), -1, 0))
 
+    def reject(self, error):
+        self.future.set_result(error)
 
-class HeldForwarder(list):
+
+class HeldLeader(list):
     """Keeps each batch until the test gives it a result."""
 
-    def append(self, topic_partition, batch, *, in_wave, **_):
-        future = asyncio.get_running_loop().create_future()
-        super().append(Sent(topic_partition.partition, RecordBatch.at(batch), future, in_wave))
-        return future
+    async def append(self, run):
+        create_future = asyncio.get_running_loop().create_future
+        partition = run.topic_partition.partition
+        sent = [Sent(partition, RecordBatch.at(each), create_future()) for each in run.batches]
+        self.extend(sent)
+        return [await each.future for each in sent]
 
 
 def topic(name, leaders, **configs):
@@ -87,7 +91,7 @@ def topic(name, leaders, **configs):
 
 TOPICS = [
     topic("one", [0]),
-    topic("three", [0, 0, 0]),
+    topic("three", [1, 2, 3]),
     topic("offline", [-1, -1, 0, -1]),
     topic("table", [0], cleanup_policy="compact"),
     topic("indexed", [0, 0], key_index="true"),
@@ -107,18 +111,20 @@ def new_service(*, bytes_max=256 * MIB, wall_ms=NOW_MS, machine_ahead_ms=0, **qu
     def settings_of(configs, _):
         return PartitionSettings.of(configs, broker_configs={}, producer_id_expiration_ms=1)
 
-    sent, clock = HeldForwarder(), ManualClock()
+    sent, clock = HeldLeader(), ManualClock()
     clock.wall_set_by_ms, clock.machine_ahead_ms = wall_ms - clock.wall_ms(), machine_ahead_ms
+    forwarder = BrokerForwarder(
+        metadata, leader_at=lambda _: sent, clock=SystemClock(), producer_id=2**62, bytes_max=0
+    )
+    sent.forwarding = asyncio.create_task(forwarder.run())
     service = BrokerPublishService(
         Targets(metadata, BrokerAccessService(None, metadata, None), None, settings_of),
-        sent,
+        forwarder,
         BrokerQuotasService(
             metadata, windows=QuotaWindows(samples=1, size_ms=1_000), clock=SystemClock()
         ),
         clock=clock,
-        incarnation_id=b"one run",
         bytes_max=bytes_max,
-        quiet_ms=0,
     )
     return service, sent
 
@@ -130,6 +136,11 @@ def of(*values, to="one", **fields):
 async def settled():
     for _ in range(80):
         await asyncio.sleep(0)
+
+
+async def open_stream(service):
+    await settled()  # The forwarder starts.
+    return service.open_stream()
 
 
 async def begin(service, *publications):
@@ -150,66 +161,34 @@ async def test_concurrent_requests_share_a_batch_and_get_their_own_offsets():
     assert service.memory.used_bytes == 0
 
 
-async def trickle(service, count):
-    """Begin requests one at a time, as gRPC accepts them, while earlier ones are under way."""
-    tasks = await begin(service, *[of(b"earlier", to="three")] * UNGATHERED_MAX)
-    for _ in range(count):
-        tasks.append(asyncio.create_task(service.publish(of(b"x"))))
-        for _ in range(QUIET_ITERATIONS // 2):
-            await asyncio.sleep(0)
-    return tasks
-
-
-async def test_requests_that_keep_arriving_share_a_batch():
+async def test_requests_that_arrive_during_a_commit_share_the_next_batch():
     service, sent = new_service()
+    for _ in range(10):
+        await begin(service, of(b"x"))
 
-    _tasks = await trickle(service, 10)
-    await settled()
+    sent[0].commit()
+    await until(lambda: len(sent) == 2)
 
-    assert [len(each.values) for each in sent] == [UNGATHERED_MAX, 10]
+    assert [len(each.values) for each in sent] == [1, 9]
 
 
-@pytest.mark.parametrize("count", [LARGE_WAVE_MIN - 1, LARGE_WAVE_MIN])
-async def test_only_a_large_wave_may_wait_at_its_leaders(count):
+async def test_retry_repeats_a_shared_batch_unchanged():
     service, sent = new_service()
+    await begin(service, of(b"a"), of(b"b"))
+    await begin(service, of(b"later"))
 
-    _tasks = await trickle(service, count)
-    await settled()
+    sent[0].reject(NotEnoughReplicasError("few"))
+    await until(lambda: len(sent) == 2)
 
-    assert [each.in_wave for each in sent] == [False, count == LARGE_WAVE_MIN]
-
-
-async def test_requests_that_never_stop_arriving_are_sent_all_the_same():
-    service, sent = new_service()
-
-    _tasks = await trickle(service, 4 * PAUSES_MAX)
-
-    assert len(sent) == 2
+    assert sent[1].batch.view == sent[0].batch.view
 
 
-async def test_lone_request_waits_for_no_others():
-    service, sent = new_service()
+async def test_timeout_names_the_partition_that_has_no_leader():
+    service, _ = new_service()
+    await settled()  # The forwarder starts.
 
-    task = asyncio.create_task(service.publish(of(b"x")))
-    for _ in range(QUIET_ITERATIONS // 2):
-        await asyncio.sleep(0)
-
-    assert len(sent) == 1
-    assert not task.done()
-
-
-async def test_request_with_a_short_timeout_waits_for_no_others():
-    service, sent = new_service()
-    tasks = await begin(service, *[of(b"busy", to="three")] * (UNGATHERED_MAX + 1))
-
-    urgent = of(b"urgent", timeout_ms=GATHER_TIMEOUT_MIN_MS - 1)
-    tasks.append(asyncio.create_task(service.publish(urgent)))
-    for _ in range(QUIET_ITERATIONS // 2):
-        await asyncio.sleep(0)
-
-    assert sent[-1].values == [b"urgent"]
-    for task in tasks:
-        task.cancel()
+    with pytest.raises(RequestTimedOutError, match=r"offline-1 .* no leader"):
+        await service.publish(of(b"a", to="offline", partition=1, timeout_ms=100))
 
 
 async def test_positions_are_in_the_order_of_the_request():
@@ -290,7 +269,7 @@ async def test_rejected_shared_batch_fails_only_the_request_that_caused_it():
     service, sent = new_service()
     bad, good = await begin(service, of(b"bad"), of(b"good"))
     for number in range(2):
-        sent[number].future.set_exception(InvalidRecordError("bad"))
+        sent[number].reject(InvalidRecordError("bad"))
         await settled()
     sent[2].commit()
 
@@ -302,9 +281,9 @@ async def test_rejected_shared_batch_fails_only_the_request_that_caused_it():
 async def test_shared_batch_that_was_appended_before_its_rejection_is_not_appended_again():
     service, sent = new_service()
     tasks = await begin(service, of(b"a"), of(b"b"))
-    sent[0].future.set_exception(MessageTooLargeError("for the next leader"))
+    sent[0].reject(MessageTooLargeError("for the next leader"))
     await settled()
-    sent[1].future.set_exception(OutOfOrderSequenceError("the number is taken"))
+    sent[1].reject(OutOfOrderSequenceError("the number is taken"))
     await settled()
 
     assert [each.batch.header.base_sequence for each in sent] == [1, 1]
@@ -326,31 +305,31 @@ async def test_request_that_expires_in_the_queue_is_never_sent():
 
 async def test_failed_request_withdraws_the_later_ones_of_its_stream_only():
     service, sent = new_service()
-    stream = service.open_stream()
+    stream = await open_stream(service)
     first = await stream.submit(of(b"first"))
     await settled()
     later = await stream.submit(of(b"later"))
     (other,) = await begin(service, of(b"other"))
 
-    sent[0].future.set_exception(RequestTimedOutError("no leader"))
+    sent[0].reject(InvalidRecordError("bad"))
     await settled()
     sent[1].commit()
 
     assert sent[1].values == [b"other"]
-    assert isinstance(first.exception(), RequestTimedOutError)
+    assert isinstance(first.exception(), InvalidRecordError)
     assert isinstance(later.exception(), OperationNotAttemptedError)
     await other
 
 
 async def test_stream_accepts_nothing_after_a_failure_between_other_requests():
     service, sent = new_service()
-    stream = service.open_stream()
+    stream = await open_stream(service)
     for partition in range(3):
         await stream.submit(of(b"a", to="three", partition=partition))
     await settled()
     sent[2].commit()
     await settled()
-    sent[1].future.set_exception(RequestTimedOutError("no leader"))
+    sent[1].reject(InvalidRecordError("bad"))
     await settled()
 
     with pytest.raises(OperationNotAttemptedError):
@@ -358,14 +337,24 @@ async def test_stream_accepts_nothing_after_a_failure_between_other_requests():
     stream.close()
 
 
+async def test_stream_accepts_nothing_after_a_request_that_could_not_be_queued():
+    service, _ = new_service()
+    stream = service.open_stream()
+    await stream.submit(of(b"before the forwarder has started"))
+    await settled()
+
+    with pytest.raises(OperationNotAttemptedError):
+        await stream.submit(of(b"b"))
+
+
 async def test_numbered_request_is_not_sent_after_an_earlier_one_failed():
     service, sent = new_service()
-    stream = service.open_stream()
+    stream = await open_stream(service)
     await stream.submit(of(b"a", publisher="p", sequence=1))
     second = asyncio.create_task(stream.submit(of(b"b", publisher="p", sequence=2)))
     await settled()
 
-    sent[0].future.set_exception(RequestTimedOutError("no leader"))
+    sent[0].reject(InvalidRecordError("bad"))
 
     with pytest.raises(OperationNotAttemptedError):
         await second
@@ -387,7 +376,7 @@ async def test_numbered_request_makes_the_same_batch_at_any_broker_for_the_same_
 
 async def test_stream_waits_while_too_much_is_unacknowledged():
     service, sent = new_service()
-    stream, record = service.open_stream(), bytes(STREAM_BYTES_MAX // 4)
+    stream, record = await open_stream(service), bytes(STREAM_BYTES_MAX // 4)
     await stream.submit(of(*[record] * 4))
     waiting = asyncio.create_task(stream.submit(of(b"a")))
     for number in range(4):
@@ -403,12 +392,13 @@ async def test_topic_that_has_used_its_memory_waits_without_blocking_others():
     service, sent = new_service(bytes_max=100_000)
     tasks = await begin(service, of(bytes(20_000)))
     tasks += await begin(service, of(b"waits"), of(b"other", to="three"))
+    await until(lambda: len(sent) == 2)
 
     with pytest.raises(RequestTimedOutError, match="nothing was published"):
         await service.publish(of(b"a", timeout_ms=1))
     assert sent[1].values == [b"other"]
     sent[0].commit()
-    await settled()
+    await until(lambda: len(sent) == 3)
     assert sent[2].values == [b"waits"]
     for task in tasks:
         task.cancel()

@@ -1,13 +1,12 @@
 """Whole brokers, in virtual time, serve many clients that publish one record at a time."""
 
 from ottla.cluster.api.publish import Publication, RecordToPublish
-from ottla.cluster.serving.publish.gathering import LARGE_WAVE_MIN
 from tests.simulation.small_cluster import running_cluster
 
 
 def publish(machine, *, rounds):
     """Start clients, and return for each a list that gets its positions."""
-    process, clients = machine.process, [[] for _ in range(3 * LARGE_WAVE_MIN)]
+    process, clients = machine.process, [[] for _ in range(24)]
 
     async def client(partition, results):
         for _ in range(rounds):
@@ -23,7 +22,7 @@ def publish(machine, *, rounds):
     return clients
 
 
-def test_waves_are_appended_once_and_in_order_although_a_leader_is_killed():
+def test_records_are_appended_once_and_in_order_although_a_leader_is_killed():
     with running_cluster() as cluster:
         killed = cluster.choose(controller=False)
         clients = [
