@@ -34,6 +34,7 @@ SMALL_ENTRIES = {
     "Long keys bypass the cache, or are rejected before they reach it.": (
         "cluster/coordination/coordinator/group_partitions.py:_remembered_hash_code",
         "coordinator/records.py:_remembered_start",
+        "http/cross_site.py:_is_address",
         "record/filters.py:_pattern",
         "record/filters.py:_remembered_moment",
         "record/key_hash.py:_murmur2_remembered",
@@ -49,12 +50,14 @@ SMALL_ENTRIES = {
         "controller/rings.py:_remembered_rings",
         "grpc_api/callers.py:host_of",
         "grpc_api/certified_calls.py:_ends_of",
+        "http/client.py:_is_loopback",
         "runtime/preallocation.py:_is_xfs",
     ),
     "Keys are part of the program or its settings, such as classes and versions of requests.": (
         "grpc_api/request_shape.py:shape_of",
         "grpc_common/mapping.py:conversion_of",
         "grpc_common/mapping.py:conversion_to_field",
+        "http/response_framing.py:_is_token",
         "http/server.py:_apis",
         "http/server.py:_pages",
         "http_api/routes.py:openapi",

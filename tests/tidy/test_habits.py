@@ -43,6 +43,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "client" / "end_watch.py",  # logs the error of the application's handler, and retries
     PACKAGE / "streams" / "stages.py",  # asks on_processing_error, and raises unless it suppresses
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
+    PACKAGE / "http" / "server.py",  # logs the bug of a page or an API, and responds with 500
     PACKAGE
     / "cluster"
     / "replicas"
