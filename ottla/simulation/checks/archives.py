@@ -38,7 +38,7 @@ from ottla.simulation.checks.lifetimes import check_expired, retention_ms
 from ottla.simulation.machines.store import SimulatedStore
 from ottla.simulation.workloads.clients.values import values_of
 from ottla.simulation.world import Violation, World
-from ottla.storage.chunks.description import SCHEMAS, TOPICS, description_directories
+from ottla.storage.chunks.description import ERASURES, SCHEMAS, TOPICS, description_directories
 from ottla.storage.chunks.names import (
     KEPT,
     claims_directory,
@@ -355,7 +355,9 @@ class Archives:
             needed |= known.names - deleted
         claims = [name for name in self.store.objects if name.startswith(claims_directory(prefix))]
         needed.update(claims[-2:])
-        for directory, kind in product(description_directories(prefix), (TOPICS, SCHEMAS)):
+        for directory, kind in product(
+            description_directories(prefix), (TOPICS, SCHEMAS, ERASURES)
+        ):
             names = (name for name in self.store.objects if name.startswith(f"{directory}/"))
             needed.add(max((name for name in names if name.endswith(kind)), default=""))
         if self.store.originals:  # A lost root page may make a failed upload seem committed.

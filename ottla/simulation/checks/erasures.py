@@ -8,6 +8,8 @@ requested, and *may* remove those that were sent before it was confirmed.
 ``ErasedIsGone``        once an erasure is reported as done, no file or archived object has its
                         values, or a key of which all records were erased
 ``ErasedIsNotServed``   and no reader gets them
+``NoLateCopy``          nor does a dead letter or a scheduled record that was written while the
+                        erasure was being recorded. It is checked last, so that it hides no other
 ``KeysStayPrivate``     the metadata log never has a key
 ``OthersAreUnchanged``  every other record stays as it was written, at its offset
 ``NoOlderValue``        no erasure makes an older value of a compacted key current
@@ -27,6 +29,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from ottla.model.erasure_requests import ErasureRequest
+from ottla.model.erasures import ReachKind
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.batch import RecordBatch
@@ -61,6 +64,8 @@ class Requested:
     """Of the records that it must remove from the named topics."""
     values: set[bytes] = field(default_factory=set)
     """Those of which it must remove every copy."""
+    late: set[bytes] = field(default_factory=set)
+    """Those that were taken from ``values``, because a broker copied them beyond the reach."""
     confirmed_ms: float = inf
     done_ms: float = inf
     done_after_faults: int = -1
@@ -172,19 +177,43 @@ class Erasures:
         secrets: dict[bytes, str] = {}
         with_keys: set[bytes] = set()
         for each in erasures:
+            self._note_late_copies(each)
             secrets |= dict.fromkeys(each.values, each.request.erasure_id)
             with_keys |= each.values if each.is_by_keys_alone else set()
         in_use = {sent.key for value, sent in self.sent.items() if value not in with_keys}
         keys = {self.sent[each].key: secrets[each] for each in sorted(with_keys)}
         return secrets | {key: name for key, name in keys.items() if key not in in_use}
 
+    def _note_late_copies(self, erasure: Requested) -> None:
+        """The metadata only decides which invariant a copy violates."""
+        recorded = {each.erasure_id: each for each in self._invariants.image.erasures}
+        for topic in recorded[erasure.request.erasure_id].topics:
+            for reach in topic.partitions if topic.kind is not ReachKind.SCHEDULED else ():
+                ledger = self._invariants.ledger(TopicPartition(topic.name, reach.partition))
+                erasure.late.update(
+                    word
+                    for batch in ledger.written_batches
+                    if batch.header.next_offset > reach.end_offset
+                    or batch.header.partition_leader_epoch > reach.leader_epoch
+                    for word in erasure.values.intersection(words_in(batch.view))
+                    if topic.kind is ReachKind.DEAD_LETTERS or self.sent[word].is_scheduled
+                )
+        erasure.values -= erasure.late
+
+    def search_for_late_copies(self) -> None:
+        """Search as :meth:`search_cluster` does."""
+        late = {word: each.request.erasure_id for each in self.done() for word in each.late}
+        self._search_cluster(late, "NoLateCopy")
+
     def search_cluster(self) -> None:
         """Search all disks, also those of brokers that are down, and the archive."""
-        secrets = self.secrets(self.done())
+        self._search_cluster(self.secrets(self.done()), "ErasedIsGone")
+
+    def _search_cluster(self, secrets: Mapping[bytes, str], invariant: str) -> None:
         for machine in self._machines:
-            search_disk(machine.disk, secrets, f"broker {machine.id}", "ErasedIsGone")
+            search_disk(machine.disk, secrets, f"broker {machine.id}", invariant)
         if (archives := self._invariants.archives) is not None:
-            _search(archives.store.objects.items(), secrets, "the archive", "ErasedIsGone")
+            _search(archives.store.objects.items(), secrets, "the archive", invariant)
 
     # --- Records ---
 
@@ -209,6 +238,8 @@ class Erasures:
     ) -> None:
         """Check a value that a reader got."""
         for each in self.done(asked_ms) if value else ():
+            if value in each.values:
+                self._note_late_copies(each)
             if value in each.values or (partition, offset) in each.places:
                 what = f"{value!r} at {offset} of {partition} is read after {each.request}"
                 raise Violation("ErasedIsNotServed", what)

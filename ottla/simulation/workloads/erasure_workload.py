@@ -179,6 +179,7 @@ class ErasureWorkload:
         self._check_replicas()
         self._check_writers()
         self._queue.check(self._committed())
+        self._judge.search_for_late_copies()
 
     def _undone(self) -> str | None:
         is_done = len(self._judge.done()) == len(self._judge.requested)
