@@ -99,6 +99,11 @@ _COMMANDS: Final = {
         "Restore a cluster or one topic from a backup.",
         needs_unix=True,
     ),
+    "erase": LazyCommand(
+        "ottla.cli.erase.commands:erase",
+        "Erase the records of keys, offsets or times, and prove it.",
+        needs_unix=True,
+    ),
     "archive": LazyCommand(
         "ottla.cli.archive.commands:archive",
         "Verify and repair the archive of a cluster.",

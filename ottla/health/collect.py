@@ -135,7 +135,7 @@ class Collector:
         )
         self.groups = groups
         serving = [number for number, each in answers.items() if not each.broker.has_stalled_disk]
-        settings, endpoints, broker_settings, stored, queues = await asyncio.gather(
+        settings, endpoints, broker_settings, stored, queues, erasures = await asyncio.gather(
             self._settings("topic", [t.name for t in topics or () if not t.is_internal], _SETTINGS),
             _try_all(
                 _endpoints(cluster, answers) if self._bootstrap else (),
@@ -144,6 +144,7 @@ class Collector:
             for_each(serving, self._broker_settings, at_once=AT_ONCE),
             self._seen("rules and quotas", self._unmatchable()),
             self._queues(topics or ()),
+            self._seen("erasures", admin.describe_erasures(), is_needed=False),
         )
         group_ids = {lag.group.group_id for lag, _ in groups} | {q.name for q in queues}
         of_groups = await self._settings("group", sorted(group_ids))
@@ -183,6 +184,7 @@ class Collector:
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             connect=connect,
             backups=await self._backups(cluster, topics or ()),
+            erasures=tuple(each for each in erasures or () if not each.is_done),
             unmatchable=stored or Unmatchable(),
             recent_changes=tuple(changes or ()),
             unseen=tuple(self._omissions.unseen),

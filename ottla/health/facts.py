@@ -24,6 +24,7 @@ from ottla.model.administration import (
     RecentChange,
 )
 from ottla.model.demotion import Demotion, DemotionCause
+from ottla.model.erasure_requests import ErasureStatus
 from ottla.model.ids import TopicPartition
 from ottla.model.load import BrokerLoad
 
@@ -115,6 +116,8 @@ class Facts:
     transactions: tuple[TransactionDescription, ...] = ()
     connect: ConnectFacts | None = None
     backups: BackupReport | None = None
+    erasures: tuple[ErasureStatus, ...] = ()
+    """Those that are not done, oldest first."""
     unmatchable: Unmatchable = Unmatchable()
     recent_changes: tuple[RecentChange, ...] = ()
     """The recent changes, which a bug report needs although no check does."""

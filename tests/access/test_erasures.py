@@ -144,7 +144,6 @@ async def test_unknown_id_is_an_error_and_not_an_empty_list(broker):
         await broker.admin.describe_erasures(["typo"])
 
 
-@pytest.mark.slow
 async def test_list_has_all_erasures_of_several_pages_in_order(broker):
     ids = [await broker.admin.erase([TOPIC], keys=[KEY]) for _ in range(PAGE_ERASURES_MAX + 1)]
 

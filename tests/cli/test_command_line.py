@@ -45,6 +45,7 @@ NAMES = [
     "transaction",
     "backup",
     "restore",
+    "erase",
     "archive",
     "mirror",
     "connect",

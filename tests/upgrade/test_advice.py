@@ -7,7 +7,9 @@ import pytest
 
 from ottla.client.blocking import Admin
 from ottla.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
+from ottla.controller.erasures import reached_topics
 from ottla.model.errors import OttlaError
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
@@ -43,6 +45,10 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
             new.check_level({new.key: "1"}, sample.level)
         blocked = str(early.value)
         assert command == user.copy("config/topic_setting.py", "cluster finish-upgrade", blocked)
+        with pytest.raises(OttlaError) as early:
+            reached_topics(ClusterImage(cluster_id="", metadata_level=sample.level), ["web"])
+        blocked = str(early.value)
+        assert command == user.copy("controller/erasures.py", "cluster finish-upgrade", blocked)
 
         with user.resolving(
             "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"

@@ -3,13 +3,32 @@
 from __future__ import annotations
 
 import secrets
+from collections import defaultdict
 from collections.abc import Iterable
+from typing import Final
 
 from ottla.client.admin.session import SessionOwner, session_of
 from ottla.grpc_common.mapping import message_of, value_of
-from ottla.model.erasure_requests import ErasurePage, ErasureRequest, ErasureStatus, OffsetRange
+from ottla.model.erasure_requests import (
+    ErasurePage,
+    ErasureRequest,
+    ErasureStatus,
+    Holder,
+    HolderKind,
+    OffsetRange,
+)
 from ottla.model.errors import OttlaError
+from ottla.model.wording import named, plural
 from ottla.v1 import erasures_pb2
+
+_PLACES: Final = {
+    HolderKind.UNKNOWN: "files{of} on {brokers}",
+    HolderKind.UNAVAILABLE_BROKER: "unavailable {brokers}",
+    HolderKind.REPLICA: "replicas{of} on {brokers}",
+    HolderKind.JOURNAL: "the journal of {brokers}",
+    HolderKind.KEPT_DIRECTORY: "kept directories{of} on {brokers}",
+    HolderKind.ARCHIVE: "the archive{of}",
+}
 
 
 class ErasureAdmin(SessionOwner):
@@ -77,6 +96,23 @@ async def start_erasure(admin: SessionOwner, request: ErasureRequest) -> None:
     await session_of(admin).call_any(
         lambda broker: broker.erasures.Erase, message, failed=_end_if_not_found
     )
+
+
+def describe_holders(holders: Iterable[Holder]) -> list[str]:
+    """Return a phrase for each kind of place and reason, with its brokers and partitions."""
+    alike: defaultdict[tuple[HolderKind, str], list[Holder]] = defaultdict(list)
+    for each in holders:
+        alike[each.kind, each.reason].append(each)
+    phrases = []
+    for (kind, reason), some in sorted(alike.items(), key=lambda each: each[0][0].value):
+        brokers = sorted({each.broker_id for each in some})
+        names = sorted({it.topic + f"-{it.partition}" * (it.partition >= 0) for it in some} - {""})
+        phrase = _PLACES[kind].format(
+            of=f" of {named(names)}" if names else "",
+            brokers=f"{plural(len(brokers), 'broker')} {named(brokers)}",
+        )
+        phrases.append(f"{phrase} ({reason})" if reason else phrase)
+    return phrases
 
 
 def _end_if_not_found(error: OttlaError) -> None:

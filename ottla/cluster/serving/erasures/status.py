@@ -8,7 +8,7 @@ from typing import Final
 
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.erasure_requests import ErasedTopic, ErasureStatus, Holder, HolderKind, OffsetRange
-from ottla.model.erasures import BrokerHoldings, Erasure, Holding, ReachKind, TopicReach
+from ottla.model.erasures import BrokerHoldings, Erasure, Holding, Place, ReachKind, TopicReach
 from ottla.model.ids import BrokerId
 from ottla.runtime.scheduler import paced
 
@@ -38,12 +38,17 @@ async def statuses_of(
             found = holders[erasure.erasure_id]
             if response is None:
                 found.append(Holder(kind=HolderKind.UNAVAILABLE_BROKER, broker_id=broker_id))
-            for holding in held[erasure.erasure_id][:HOLDERS_PER_BROKER_MAX]:
+            for holding in sorted(held[erasure.erasure_id], key=_rank)[:HOLDERS_PER_BROKER_MAX]:
                 found.append(_holder(broker_id, holding, may_describe))
     statuses = [
         _status(each, holders[each.erasure_id], may_describe) async for each in paced(erasures)
     ]
     return tuple(statuses)
+
+
+def _rank(holding: Holding) -> tuple[bool, bool]:
+    """The archive is slow anyway, and a place with a reason may need the operator."""
+    return holding.place is Place.ARCHIVE, not holding.reason
 
 
 def _holder(broker_id: BrokerId, holding: Holding, may_describe: MayDescribe) -> Holder:

@@ -1,0 +1,203 @@
+"""Implements ``ottla erase``: counts the records, asks, and starts the erasure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+import click
+
+from ottla.backup.erasures import store_erasures
+from ottla.cli.admin_call import with_admin
+from ottla.cli.arguments import AtTime
+from ottla.cli.confirmation import confirm
+from ottla.cli.connection import Connection
+from ottla.cli.erase.key_file import GivenKey
+from ottla.cli.erase.key_search import KeySearch
+from ottla.cli.erase.preview import Matches, find_matches, find_readers
+from ottla.cli.erase.status import check_locations, print_reports, reports_of, watch
+from ottla.cli.failure import CommandError
+from ottla.cli.output import print_json, print_table, say
+from ottla.cli.schema_registry import open_registry
+from ottla.cli.status_line import Progress
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.erasures import new_erasure_id, start_erasure
+from ottla.client.admin.protection import check_not_protected
+from ottla.client.admin.session import session_of
+from ottla.client.schemas.decoder import RecordDecoder
+from ottla.model.erasure_requests import ErasureRequest, ErasureStatus, HolderKind, OffsetRange
+from ottla.model.errors import (
+    MetadataError,
+    OttlaError,
+    ResourceNotFoundError,
+    TopicAuthorizationError,
+)
+from ottla.model.replacing import replace
+from ottla.model.wording import counted
+
+WAIT_MS: Final = 60_000
+"""How long the command waits for the replicas. The erasure continues without it."""
+
+_SLOW: Final = (HolderKind.UNAVAILABLE_BROKER, HolderKind.ARCHIVE)
+"""The command does not wait for these, which take minutes or longer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """Which records the user has selected."""
+
+    topics: Sequence[str]
+    keys: Sequence[GivenKey]
+    is_exact: bool
+    schema_registry: str | None
+    offsets: Sequence[OffsetRange]
+    since: AtTime | None
+    until: AtTime | None
+    """Inclusive, as for ``ottla consume``."""
+    erasure_id: str | None
+
+
+class Plan(NamedTuple):
+    """The request, and what it would erase."""
+
+    request: ErasureRequest
+    matches: Matches | None
+    """``None`` if the user may not read the topics."""
+
+    def summary(self) -> str:
+        """Return ``3 records (1 of web, 2 of orders)``."""
+        topics, matches = self.request.topics, self.matches
+        if matches is None:
+            return f"the matching records of {', '.join(topics)}"
+        listed = ", ".join(f"{matches.records[name]:,} of {name}" for name in topics)
+        return f"{counted(matches.records.total(), 'record')} ({listed})"
+
+
+def preview(connection: Connection, selection: Selection, *, as_json: bool) -> None:
+    """Print how many records match in each topic."""
+    request, matches = with_admin(connection, lambda admin: _plan(admin, connection, selection))
+    if matches is None:
+        raise CommandError("counting the records needs the permission to read the topics")
+    counts = {name: matches.records[name] for name in request.topics}
+    if as_json:
+        print_json({"records": counts, "readers": request.readers})
+    else:
+        print_table(("topic", "matching records"), list(counts.items()))
+
+
+def erase(
+    connection: Connection,
+    selection: Selection,
+    *,
+    backups: Sequence[str],
+    yes: bool,
+    as_json: bool,
+) -> None:
+    """Show what matches, ask, start the erasure, and report how far it has come."""
+    check_locations(backups)
+    plan = with_admin(connection, lambda admin: _plan(admin, connection, selection))
+    erasure_id = plan.request.erasure_id
+    say(f"found {plan.summary()}" if plan.matches else "the records were not counted")
+    if plan.request.records == 0:
+        say("an erasure would still apply to dead letters, scheduled records and restored backups")
+    confirm(f"Permanently erase {plan.summary()}?", yes=yes)
+    how_to_check = f"to see its state, run `ottla erase status {erasure_id}`"
+
+    async def start(admin: Admin) -> None:
+        for location in backups:  # If this is not permitted, nothing is erased yet.
+            await store_erasures(admin, location)
+        try:
+            await start_erasure(admin, plan.request)
+        except OttlaError as error:
+            if error.retriable and not isinstance(error, MetadataError):
+                say(f"erasure {erasure_id} may have been started; {how_to_check}")
+            raise
+        say(f"started erasure {erasure_id}")
+        for location in backups:
+            await store_erasures(admin, location)
+        statuses = await watch(admin, [erasure_id], WAIT_MS, _is_past_replicas)
+        print_reports(await reports_of(admin, statuses, backups), as_json=as_json)
+        if not statuses[0].is_done:
+            say(f"the erasure continues; {how_to_check}")
+
+    try:
+        with_admin(connection, start)
+    except click.exceptions.Exit:
+        say(f"an erasure that has been started continues; {how_to_check}")
+        raise
+
+
+def _is_past_replicas(status: ErasureStatus) -> bool:
+    return all(holder.kind in _SLOW for holder in status.holders)
+
+
+async def _plan(admin: Admin, connection: Connection, selection: Selection) -> Plan:
+    request = await _request(admin, selection)
+    request.check()
+    topics = await admin.describe_topics(request.topics)
+    for name in request.topics:
+        await check_not_protected(admin, name, "erased from")
+    if selection.erasure_id is not None:
+        await _check_id_is_new(admin, selection.erasure_id)
+    request = replace(request, topic_ids=tuple(topic.topic_id for topic in topics))
+    search = _search(connection, selection) if selection.keys else None
+    try:
+        with Progress("searched") as progress:
+            matches = await find_matches(admin, request, topics, search, progress)
+    except TopicAuthorizationError as error:
+        if search is not None and not selection.is_exact:
+            raise CommandError(
+                f"the topics cannot be searched for the stored forms of the keys: {error}. If the "
+                "records have exactly these keys, specify --exact"
+            ) from None
+        return Plan(request, None)
+    if search is not None:
+        for note in search.notes():
+            say(f"note: {note}")
+        for warning in search.warnings():
+            say(f"warning: {warning}")
+        request = replace(request, keys=tuple(search.stored.union(request.keys or ())))
+        request.check()
+    readers = await _readers(admin, matches)
+    return Plan(replace(request, records=matches.records.total(), readers=readers), matches)
+
+
+async def _request(admin: Admin, selection: Selection) -> ErasureRequest:
+    now_ms = await session_of(admin).metadata.brokers_time_ms()
+
+    def time_ms(time: AtTime) -> int:
+        return time.timestamp_ms if time.ago_ms is None else max(0, now_ms - time.ago_ms)
+
+    return ErasureRequest(
+        erasure_id=new_erasure_id() if selection.erasure_id is None else selection.erasure_id,
+        topics=tuple(dict.fromkeys(selection.topics)),
+        keys=tuple({each.text for each in selection.keys}) or None,
+        offsets=tuple(selection.offsets) or None,
+        from_ms=None if selection.since is None else time_ms(selection.since),
+        until_ms=None if selection.until is None else time_ms(selection.until) + 1,
+    )
+
+
+def _search(connection: Connection, selection: Selection) -> KeySearch:
+    if selection.is_exact:
+        return KeySearch(selection.keys, None)
+    registry = open_registry(connection, selection.schema_registry)
+    return KeySearch(selection.keys, RecordDecoder(registry))
+
+
+async def _check_id_is_new(admin: Admin, erasure_id: str) -> None:
+    """The brokers would take it for a retry, and keep the records that were written since."""
+    try:
+        await admin.describe_erasures([erasure_id])
+    except ResourceNotFoundError:
+        return
+    raise CommandError(f"there is already an erasure {erasure_id}; specify another --id")
+
+
+async def _readers(admin: Admin, matches: Matches) -> tuple[str, ...] | None:
+    try:
+        return tuple(await find_readers(admin, matches.first_offsets))
+    except OttlaError as error:
+        say(f"warning: it is unknown which groups have read the records: {error}")
+        return None
