@@ -1,14 +1,15 @@
 """``ottla.v1.Keys``: reads by key and conditional appends, at any broker.
 
 On a stream, each call is a task, and a message has the replies that accumulated while the previous
-one was written. A stream that has to end cancels its calls, which its client repeats elsewhere.
+one was written. A lone call writes its reply in its own turn. A stream that has to end cancels its
+calls, which its client repeats elsewhere.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from copy import deepcopy
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -19,6 +20,7 @@ from ottla.cluster.api.keys import KeysService
 from ottla.grpc_api import key_calls
 from ottla.grpc_api.call_work import WORK_BY_METHOD
 from ottla.grpc_api.calls import Calls, StreamCall
+from ottla.grpc_api.pending_operation import PendingWrite
 from ottla.grpc_api.slow_readers import start_sending
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.streams import next_request
@@ -26,7 +28,7 @@ from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaE
 from ottla.model.keys import KEY_RESPONSE_BYTES_MAX
 from ottla.runtime.outbox import Outbox
 from ottla.runtime.response_memory import Reservation, ResponseMemory
-from ottla.runtime.scheduler import Work, give_way, running_scheduler, start_scheduled, turn
+from ottla.runtime.scheduler import Work, give_way, running_scheduler, start_scheduled
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1 import keys_pb2_grpc as pb_grpc
 
@@ -125,7 +127,10 @@ class _Stream:
         self._running: dict[int, asyncio.Task[None]] = {}
         self._unsent: dict[int, Reservation] = {}
         """The memory of each reply, until it has been written."""
+        self._will_write = False
+        self._being_written: Collection[int] = ()
         self._progress = asyncio.Event()
+        self._has_ended = asyncio.Event()
         self._failure: BaseException | None = None
 
     async def run(self) -> None:
@@ -135,9 +140,11 @@ class _Stream:
         for task in helpers:
             task.add_done_callback(self._end_if_failed)
         try:
-            while await self._write():
-                self._progress.set()
+            await self._has_ended.wait()
+            while self._being_written:
+                await self._wait_for_progress()
         finally:
+            self._end()
             for task in (*helpers, *self._running.values()):
                 task.cancel()
             for reservation in self._unsent.values():
@@ -145,23 +152,40 @@ class _Stream:
         if self._failure is not None:
             raise self._failure
 
-    async def _write(self) -> bool:
-        if not (replies := await self._outbox.take()):
-            return False
-        (kind,) = next(iter(replies.values()))
-        may_grow = kind in _METHODS and any(number not in replies for number in self._running)
-        if may_grow and running_scheduler().lanes[work := _METHODS[kind][1]].waiting:
-            await turn(work)  # after the calls that are about to reply, which share the message
-            if self._outbox.unsent:
-                replies |= await self._outbox.take()
+    def _write_soon(self) -> None:
+        """Write after the calls that are about to reply, which then share the message."""
+        if not self._will_write and not self._being_written:
+            self._will_write = True
+            asyncio.get_running_loop().call_soon(self._write_in_turn)
+
+    def _write_in_turn(self) -> None:
+        kind = next((kind for reply, _ in self._outbox.unsent.values() for kind in reply), "")
+        lane = running_scheduler().lanes[_METHODS[kind][1] if kind in _METHODS else Work.WRITE]
+        if lane.is_free:
+            lane.run(self._write)
+        else:
+            lane.queue(self._write)
+
+    def _write(self) -> None:
+        self._will_write = False
+        if self._being_written or not (replies := self._outbox.take_now()):
+            return
         message = pb.KeyReplies()
         for number, reply in replies.items():
             message.replies.add(number=number, **reply)
             start_sending(self._unsent[number], self._context)
-        await self._context.write(message)
-        for number in replies:
+        self._being_written = tuple(replies)
+        PendingWrite(self._context.write(message), self._written).begin()
+
+    def _written(self, error: Exception | None) -> None:
+        if error is not None:
+            self._end(error)
+        for number in self._being_written:
             self._unsent.pop(number).release()
-        return True
+        self._being_written = ()
+        self._progress.set()
+        if self._outbox.unsent:
+            self._write_soon()
 
     async def _watch(self) -> None:
         end = self._call.end
@@ -173,7 +197,7 @@ class _Stream:
             pass
         while self._running or self._unsent:
             await self._wait_for_progress()
-        self._outbox.end()
+        self._end()
 
     async def _begin_calls(self) -> bool:
         if (message := await next_request(self._context)) is None:
@@ -227,6 +251,10 @@ class _Stream:
     def _reply(self, number: int, reply: dict[str, Any], reservation: Reservation) -> None:
         self._unsent[number] = reservation
         self._outbox.put(number, reply, _REPLY_BYTES + reservation.held_bytes)
+        if len(self._running) > 1:
+            self._write_soon()
+        else:
+            self._write()
 
     def _ended(self, number: int, reservation: Reservation, task: asyncio.Task[None]) -> None:
         del self._running[number]
@@ -237,5 +265,9 @@ class _Stream:
 
     def _end_if_failed(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
-            self._failure = self._failure or error
-            self._outbox.end()
+            self._end(error)
+
+    def _end(self, error: BaseException | None = None) -> None:
+        self._failure = self._failure or error
+        self._outbox.end()
+        self._has_ended.set()

@@ -14,53 +14,42 @@ from typing import Any
 
 import grpc
 
+from ottla.grpc_api.pending_operation import PendingOperation
 
-class PendingRead:
+
+class PendingRead(PendingOperation):
     """One read. Call :meth:`step` until it returns true, or :meth:`discard`."""
 
-    __slots__ = ("_arrival", "_arrived", "_coroutine", "_message")
+    __slots__ = ("_arrived",)
 
     def __init__(self, coroutine: Coroutine[Any, Any, object], arrived: Callable[[], None]) -> None:
         """``arrived`` is called when the next step is due."""
-        self._coroutine = coroutine
+        super().__init__(coroutine)
         self._arrived = arrived
-        self._arrival: asyncio.Future[object] | None = None
-        self._message: object = None
 
     @property
     def size_bytes(self) -> int:
         """Of the message that was read; 0 at the end of the stream."""
-        return len(self._message) if isinstance(self._message, bytes) else 0
-
-    def step(self) -> bool:
-        """Begin the read, or go on with it; return whether the message is there."""
-        self._arrival = None
-        try:
-            self._arrival = arrival = self._coroutine.send(None)
-        except StopIteration as finished:
-            self._message = finished.value
-            return True
-        arrival.add_done_callback(self._on_arrival)
-        return False
+        return len(self._result) if isinstance(self._result, bytes) else 0
 
     def take(self) -> object:
         """Return the message, and keep no reference to it."""
-        message, self._message = self._message, None
+        message, self._result = self._result, None
         return message
 
     def discard(self, *, delay_s: float) -> None:
         """Drop the message; one that has not been copied yet, ``delay_s`` after its arrival."""
-        self._message = None
-        if self._arrival is not None:
-            self._arrival.remove_done_callback(self._on_arrival)
+        self._result = None
+        if self._awaited is not None:
+            self._awaited.remove_done_callback(self._step_is_due)
             call_later = asyncio.get_running_loop().call_later
-            self._arrival.add_done_callback(lambda _: call_later(delay_s, self._drop))
+            self._awaited.add_done_callback(lambda _: call_later(delay_s, self._drop))
 
-    def _on_arrival(self, _: object) -> None:
+    def _step_is_due(self, _: object) -> None:
         self._arrived()
 
     def _drop(self) -> None:
-        if self._arrival is not None and self._arrival.done():
+        if self._awaited is not None and self._awaited.done():
             with suppress(grpc.aio.BaseError, MemoryError):  # The call has ended anyway.
                 self.step()
-            self._message = None
+            self._result = None

@@ -1,9 +1,9 @@
 """One ``ProduceStream`` call: receives requests and sends responses in the same order.
 
-Two coroutines share a queue. The *reader* takes a request from the stream, appends its batches at
-once, and queues the pending acknowledgement without waiting for it. The *writer* is woken by
-commits, and responds from the head of the queue. So many requests are in flight and one sync covers
-them all, while appends and responses both stay in the order sent.
+The *reader* takes a request from the stream, appends its batches at once, and queues the pending
+acknowledgement without waiting for it. A commit writes the response for the head of the queue, and
+wakes no task. So many requests are in flight and one sync covers them all, while appends and
+responses both stay in the order sent.
 
 Unacknowledged bytes are bounded: beyond the bound the reader stops, gRPC's window fills, and the
 client waits. If a request fails as a whole, the earlier ones get their responses, and then the call
@@ -33,6 +33,7 @@ from ottla.cluster.api.services import (
 from ottla.grpc_api import convert
 from ottla.grpc_api.admission import Reception
 from ottla.grpc_api.calls import StreamCall
+from ottla.grpc_api.pending_operation import PendingWrite
 from ottla.grpc_common.streams import next_request
 from ottla.model.acks import ACKS_DEFAULT, REQUIRED_ACKS
 from ottla.model.errors import RequestTimedOutError, Result, ThrottlingQuotaExceededError
@@ -147,19 +148,27 @@ class ProduceStream:
         self._clock = clock
         self._pending: deque[BegunProduce] = deque()
         self._pending_bytes = 0
-        self._changed = asyncio.Event()
+        self._is_writing = False
+        self._write_errors: list[Exception] = []
+        """At most one. It is removed to be raised, because its traceback refers to this stream."""
+        self._has_room = asyncio.Event()
+        self._has_ended = asyncio.Event()
+        self._is_reading = True
 
     async def run(self) -> None:
         """Serve until the client has closed its side and every request has its response."""
         reader = may_go_unretrieved(start_scheduled(self._read(), Work.WRITE))
-        reader.add_done_callback(lambda _: self._changed.set())
+        reader.add_done_callback(self._reader_ended)
         closing = asyncio.create_task(self._end.wait_closing())
         closing.add_done_callback(partial(_cancel, reader))
         try:
-            await self._write_until_done(reader)
+            await self._has_ended.wait()
         finally:
+            self._has_ended.set()
             closing.cancel()
             reader.cancel()
+        if self._write_errors:
+            raise self._write_errors.pop()
         if reader.cancelled():  # The broker stops, and has responded to what it had read.
             raise self._end.refusal()
         try:
@@ -174,9 +183,10 @@ class ProduceStream:
             self._reception.release()
             self._pending.append(begun)
             self._pending_bytes += begun.size_bytes
-            begun.pending.when_done(self._changed.set)
+            begun.pending.when_done(self._respond)
             while self._pending_bytes > PRODUCE_STREAM_UNANSWERED_BYTES_MAX:
-                await self._wait_change()
+                self._has_room.clear()
+                await self._has_room.wait()
 
     async def _next_request(self) -> log_pb2.ProduceRequest | None:
         """Receive the next request with records, after there is memory for a large one."""
@@ -201,19 +211,30 @@ class ProduceStream:
             ) from None
         return request
 
-    async def _write_until_done(self, reader: asyncio.Task[None]) -> None:
-        while self._pending or not reader.done():
-            results = self._pending[0].pending.results() if self._pending else None
-            if results is None:
-                await self._wait_change()
-                continue
-            begun = self._pending[0]
-            await self._context.write(begun.response(results))
-            self._answered(time.perf_counter() - begun.arrived_s)
-            self._pending.popleft()
-            self._pending_bytes -= begun.size_bytes
-            self._changed.set()
+    def _reader_ended(self, _: object) -> None:
+        self._is_reading = False
+        self._respond()
 
-    async def _wait_change(self) -> None:
-        self._changed.clear()
-        await self._changed.wait()
+    def _respond(self) -> None:
+        """Write the oldest response if it is known; end the call after the last."""
+        if self._is_writing or self._has_ended.is_set():
+            return
+        if not self._pending:
+            if not self._is_reading:
+                self._has_ended.set()
+        elif (results := self._pending[0].pending.results()) is not None:
+            self._is_writing = True
+            response = self._pending[0].response(results)
+            written = partial(self._written, self._pending.popleft())
+            PendingWrite(self._context.write(response), written).begin()
+
+    def _written(self, begun: BegunProduce, error: Exception | None) -> None:
+        if error is not None:
+            self._write_errors.append(error)
+            self._has_ended.set()
+            return
+        self._answered(time.perf_counter() - begun.arrived_s)
+        self._pending_bytes -= begun.size_bytes
+        self._has_room.set()
+        self._is_writing = False
+        self._respond()

@@ -38,12 +38,11 @@ class Outbox(Generic[ItemT]):
         return True
 
     async def take(self, idle_ms: int | None = None) -> dict[int, ItemT]:
-        """Wait for the items of the next message; return none after the end, or after ``idle_ms``.
+        """Wait for the items of the next message; return none after the end or ``idle_ms``."""
+        return self.take_now() if self.unsent or await self.wait(idle_ms) else {}
 
-        A message exceeds its size limit only if its first item does.
-        """
-        if not (self.unsent or await self.wait(idle_ms)):
-            return {}
+    def take_now(self) -> dict[int, ItemT]:
+        """Return the items of the next message, which is too large only if its first item is."""
         taken: dict[int, ItemT] = {}
         total_bytes = 0
         for number, (item, size_bytes) in () if self.has_ended else list(self.unsent.items()):
