@@ -228,7 +228,7 @@ class Producer(BlockingClient):
             not_before=not_before,
             schedule_id=schedule_id,
         )
-        self._call_nowait(self._usable().send_soon, handle)
+        self._running().call_soon(self._usable().send_soon, handle)
         return handle.result()
 
     def cancel_scheduled(self, topic: str, schedule_id: ScheduleId) -> None:
