@@ -4,8 +4,8 @@ A channel reconnects automatically. The client's own backoff decides when to ret
 is kept short. A call on a broken channel fails at once (gRPC's "fail fast"), because the caller may
 have another broker to try.
 
-Channels are grpcio's, except where its threads cannot work (:mod:`ottla.client.sockets`), and on
-:mod:`~ottla.client.slow_links`.
+Channels are grpcio's, except where its threads cannot work (:mod:`ottla.client.sockets`), on
+:mod:`~ottla.client.slow_links`, and for requests by key.
 """
 
 from __future__ import annotations
@@ -39,8 +39,10 @@ from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
 from ottla.client.tls_files import TlsFiles
+from ottla.grpc_common.windows import fixed_window
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX, TRACKED_CALL_MS
+from ottla.model.memory_budget import GRPC_STREAM_WINDOW_BYTES_MAX
 from ottla.security.hosts import spelled_for_grpc
 from ottla.security.tls import channel_credentials, grpc_context
 
@@ -95,9 +97,18 @@ class Connections:
     """
 
     def __init__(
-        self, settings: ConnectionSettings, *, is_lasting: bool = False, uses_sockets: bool = False
+        self,
+        settings: ConnectionSettings,
+        *,
+        is_lasting: bool = False,
+        uses_sockets: bool = False,
+        has_small_responses: bool = False,
     ) -> None:
-        """``is_lasting``: the client cannot disconnect for a fork. ``uses_sockets``: always."""
+        """``is_lasting``: the client cannot disconnect for a fork. ``uses_sockets``: always.
+
+        With ``has_small_responses``, gRPC does not measure the link. Others need that for their
+        windows, and its pings reveal a slow download.
+        """
         host_process.notice_fork()
         has_no_thread = isinstance(asyncio._get_running_loop(), CallerLoop)  # noqa: SLF001
         self._uses_sockets = uses_sockets or has_no_thread or not host_process.suits_grpc()
@@ -122,6 +133,7 @@ class Connections:
             # Otherwise clients of one process share sockets, and one's failures delay another.
             ("grpc.use_local_subchannel_pool", 1),
             ("grpc.primary_user_agent", self._user_agent),
+            *(fixed_window(GRPC_STREAM_WINDOW_BYTES_MAX) if has_small_responses else ()),
         ]
         self._authorization = authorization_of(settings)
         self._proxies = Proxies.of(os.environ)

@@ -24,8 +24,8 @@ from ottla.model.limits import (
 GRPC_STREAM_WINDOW_BYTES_MIN: Final = 64 * KIB
 """The smallest flow control window of a gRPC call: the default of HTTP/2."""
 
-GRPC_STREAM_WINDOW_BYTES_PROBED: Final = 4 * MIB
-"""The smallest flow control window that gRPC grants each call when it sizes windows itself."""
+GRPC_STREAM_WINDOW_BYTES_MAX: Final = 4 * MIB
+"""The largest flow control window of a gRPC call: what Linux lets TCP have in flight by default."""
 
 GRPC_ITEM_BYTES: Final = 128
 """What a record, a header or another item of a list takes once protobuf has parsed it."""
@@ -142,10 +142,10 @@ class MemoryBudget(Struct, frozen=True):
         return max(1, self.limit_bytes // 4 // self.grpc_message_bytes)
 
     @property
-    def grpc_window_bytes(self) -> int | None:
-        """What a gRPC call may send before the broker reads it; ``None``: gRPC decides."""
+    def grpc_window_bytes(self) -> int:
+        """What a gRPC call may send before the broker reads it."""
         window_bytes = max(GRPC_STREAM_WINDOW_BYTES_MIN, self.limit_bytes // 2048)
-        return window_bytes if window_bytes < GRPC_STREAM_WINDOW_BYTES_PROBED else None
+        return min(window_bytes, GRPC_STREAM_WINDOW_BYTES_MAX)
 
     @property
     def decompressions(self) -> int:

@@ -2,6 +2,9 @@
 
 Any broker forwards, so outdated metadata only costs time, and a retry goes to the next broker. A
 stream ends when its broker is fenced, so that no call waits for a broker that hangs.
+
+The transport is :mod:`ottla.client.sockets`. Most calls have a small message of their own, which
+grpcio would pass through two threads.
 """
 
 from __future__ import annotations
@@ -78,7 +81,7 @@ class KeysSession:
     ) -> None:
         self._topic = topic
         self._settings = settings
-        self._connections = connections or Connections(settings)
+        self._connections = connections or Connections(settings, uses_sockets=True)
         self._metadata = MetadataCache(self._connections, settings, on_update=self._leave_fenced)
         self._names = PublisherNames(publisher or uuid.uuid4().hex)
         self._tasks = ClientTasks("client of keys", self._fail)

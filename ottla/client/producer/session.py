@@ -69,7 +69,7 @@ class ProducerSession(Generic[Handle]):
     ) -> None:
         self._settings = settings
         self._handle_type = handle_type
-        self.connections = Connections(settings)
+        self.connections = Connections(settings, has_small_responses=True)
         self.metadata = MetadataCache(
             self.connections,
             settings,
