@@ -59,12 +59,14 @@ class Transport:
         self.authority = authority
 
     @asynccontextmanager
-    async def client(self, port, host="127.0.0.1", **options):
+    async def client(self, port, host="127.0.0.1", *, has_small_responses=False, **options):
         if self.authority:
             options = {"ssl_ca_location": self.authority.ca} | options
         address = Address(host, port)
         settings = read_settings(ConnectionSettings, str(address), options)
-        connections = Connections(settings, uses_sockets=self.uses_sockets)
+        connections = Connections(
+            settings, uses_sockets=self.uses_sockets, has_small_responses=has_small_responses
+        )
         try:
             yield Client(connections, address)
         finally:

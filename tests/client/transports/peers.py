@@ -14,7 +14,9 @@ from h2.settings import SettingCodes, Settings
 from hyperframe.frame import GoAwayFrame
 
 from ottla.grpc_api.server import _OPTIONS
+from ottla.grpc_common.windows import fixed_window
 from ottla.model.limits import REQUEST_BYTES_MAX
+from ottla.model.memory_budget import GRPC_STREAM_WINDOW_BYTES_MAX
 from tests.client.transports.links import Listener
 
 GRPC_HEADERS = [(":status", "200"), ("content-type", "application/grpc")]
@@ -50,7 +52,11 @@ async def grpc_server(credentials=None):
     handlers["greet"] = grpc.stream_stream_rpc_method_handler(greet)
     server = grpc.aio.server(
         handlers=[grpc.method_handlers_generic_handler("test", handlers)],
-        options=[*_OPTIONS, ("grpc.max_receive_message_length", REQUEST_BYTES_MAX)],
+        options=[
+            *_OPTIONS,
+            ("grpc.max_receive_message_length", REQUEST_BYTES_MAX),
+            *fixed_window(GRPC_STREAM_WINDOW_BYTES_MAX),
+        ],
     )
     place = "127.0.0.1:0"
     port = (

@@ -84,6 +84,13 @@ async def test_large_message_crosses_a_slow_link_beside_small_calls(link, client
 
 
 @pytest.mark.slow
+async def test_large_upload_crosses_a_slow_link_that_grpc_does_not_measure(transport, link):
+    link.up.bytes_per_s = BYTES_PER_S
+    async with transport.client(link.port, has_small_responses=True) as client:
+        assert await transfer(client, "up", SIZE_BYTES // 2) == SIZE_BYTES // 2
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("direction", ["up", "down"])
 async def test_large_message_crosses_a_link_that_stalls_for_seconds(link, client, direction):
     way = getattr(link, direction)
