@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+import grpc
+
 
 class PendingOperation:
     """One read or write."""
@@ -55,7 +57,7 @@ class PendingWrite(PendingOperation):
     def _step_is_due(self, _: object) -> None:
         try:
             is_written = self.step()
-        except Exception as error:  # noqa: BLE001 -- the call raises it
+        except (grpc.aio.BaseError, MemoryError) as error:
             self._ended(error.with_traceback(None))
             return
         if is_written:

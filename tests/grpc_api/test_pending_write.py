@@ -2,12 +2,13 @@
 
 import asyncio
 
+import grpc
 import pytest
 
 from ottla.grpc_api.pending_operation import PendingWrite
 
 
-@pytest.mark.parametrize("error", [None, ConnectionResetError()])
+@pytest.mark.parametrize("error", [None, grpc.aio.InternalError()])
 @pytest.mark.parametrize("waits", [0, 1, 2])
 async def test_end_is_reported_after_the_last_wait(waits, error):
     futures = [asyncio.get_running_loop().create_future() for _ in range(waits)]
