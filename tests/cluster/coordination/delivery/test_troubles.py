@@ -475,7 +475,7 @@ async def test_own_headers_displace_the_last_ones_of_a_full_record(sharing):
 
     assert (len(letter.headers), letter.headers[-1][0]) == (
         HEADERS_PER_RECORD_MAX,
-        dead_letters.MESSAGE,
+        dead_letters.TIMESTAMP,
     )
 
 
