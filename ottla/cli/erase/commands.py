@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, BinaryIO, Final
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, BinaryIO, Final, TypeVar
 
 import click
 
@@ -18,6 +18,8 @@ from ottla.config.quantities import duration_ms_of
 if TYPE_CHECKING:
     from ottla.cli.erase.key_file import GivenKey
     from ottla.model.erasure_requests import OffsetRange
+
+R = TypeVar("R")
 
 _RANGE: Final = re.compile(r"(?:(.+)-)?([0-9]{1,9}):([0-9]{1,18})(?:-([0-9]{1,18}))?")
 
@@ -54,7 +56,7 @@ def _wait_ms(_context: click.Context, _parameter: click.Parameter, text: str | N
         raise click.BadParameter(str(error)) from None
 
 
-def _backups_option(text: str) -> Any:  # noqa: ANN401 -- a decorator
+def _backups_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     return click.option("--backups", metavar="DIR", multiple=True, help=f"{text}; can be repeated.")
 
 
