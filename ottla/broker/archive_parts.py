@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
 from typing import Final, NamedTuple
@@ -150,16 +151,7 @@ def wire_archive(
     def unique() -> str:
         return f"{surroundings.random.getrandbits(64):016x}"
 
-    claims = Claims(
-        objects,
-        control.controller,
-        control.catch_up,
-        broker_id=control.broker_id,
-        incarnation_id=control.incarnation_id,
-        unique=unique,
-        clock=clock,
-        session_timeout_ms=config.replication.session_timeout_ms,
-    )
+    claims = _claims(config, control, objects, unique)
     collector = Collector(
         replicas,
         objects,
@@ -209,4 +201,19 @@ def wire_archive(
     holdings = ArchiveHoldings(replicas, reader.cache, erasing, control.metadata)
     return ArchiveParts(
         objects, archiver, collector, describer, repairer, erasing, holdings, reader, clock
+    )
+
+
+def _claims(
+    config: BrokerConfig, control: ControlParts, objects: ArchiveObjects, unique: Callable[[], str]
+) -> Claims:
+    return Claims(
+        objects,
+        control.controller,
+        control.catch_up,
+        broker_id=control.broker_id,
+        incarnation_id=control.incarnation_id,
+        unique=unique,
+        clock=control.surroundings.clock,
+        session_timeout_ms=config.replication.session_timeout_ms,
     )

@@ -27,7 +27,8 @@ from itertools import count
 from typing import Final, NamedTuple, Protocol, TypeVar
 
 from ottla.cluster.replicas.archive.failures import ReadFailure, ReadFailures
-from ottla.cluster.replicas.archive.objects import ArchivedPartition, ArchiveObjects
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.spare_space import Claim, NoSpareSpaceError

@@ -28,7 +28,8 @@ from typing import Final, NamedTuple
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.replicas.archive.claims import Claims
 from ottla.cluster.replicas.archive.later_uploads import LaterUploads
-from ottla.cluster.replicas.archive.objects import ArchivedPartition, ArchiveObjects
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.model.archive import Archive, ArchiveEntry

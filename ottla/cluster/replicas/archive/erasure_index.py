@@ -5,16 +5,14 @@ from __future__ import annotations
 import sys
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.cutting import PartitionErasures
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.replacing import replace
-
-if TYPE_CHECKING:
-    from ottla.cluster.replicas.archive.objects import ArchivedPartition
 
 
 class Reaching(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from ottla.cluster.replicas.archive.objects import ArchivedPartition
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.model.archive import ArchiveEntry
 from ottla.model.ids import TopicId
 from ottla.runtime.cache import Cache

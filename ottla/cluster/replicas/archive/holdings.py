@@ -9,7 +9,7 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.erasing import ArchiveErasing
-from ottla.cluster.replicas.archive.objects import ArchivedPartition
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.model.erasures import Erasure, Holding, Place
 from ottla.model.ids import TopicId

@@ -12,7 +12,8 @@ from typing import Final
 
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.replicas.archive.claims import Claims
-from ottla.cluster.replicas.archive.objects import ArchivedPartition, ArchiveObjects
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
 from ottla.model.archive import Archive
 from ottla.model.ids import TopicId

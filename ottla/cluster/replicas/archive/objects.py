@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Final, Protocol
+from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.erasure_index import ErasureIndex
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
 from ottla.config.archive_settings import ARCHIVE_LOCATION
 from ottla.model.archive import Archive, ArchiveEntry
-from ottla.model.ids import TopicId, TopicPartition
 from ottla.runtime.cache import ExpiringCache
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved, shield
@@ -41,16 +41,6 @@ IDENTITY_RESTORED: Final = Event("archive.identity_restored", Severity.WARNING)
 
 CACHED_ENTRIES_MAX: Final = 32_768
 """Entries of cached pages, which then take about 16 MB."""
-
-
-class ArchivedPartition(Protocol):
-    """Identifies a partition."""
-
-    @property
-    def topic_id(self) -> TopicId: ...
-
-    @property
-    def topic_partition(self) -> TopicPartition: ...
 
 
 class ArchiveObjects:

@@ -16,7 +16,8 @@ from ottla.cluster.replicas.archive.erasure_index import end_of
 from ottla.cluster.replicas.archive.failures import ReadFailure, ReadFailures
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.local_pieces import local_piece
-from ottla.cluster.replicas.archive.objects import ArchivedPartition, ArchiveObjects, cannot_read
+from ottla.cluster.replicas.archive.objects import ArchiveObjects, cannot_read
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.repair import Repair
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.cluster.replicas.partitions.partition import Partition

@@ -9,7 +9,8 @@ from typing import Any, Final
 from ottla.backup.archive_source import ArchiveSource, FoundPartition
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.replicas.archive.later_uploads import LaterUploads
-from ottla.cluster.replicas.archive.objects import ArchivedPartition, ArchiveObjects
+from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.repairer import Repairer
 from ottla.model.archive import ArchiveEntry
 from ottla.model.archive_repair import ArchiveReport
