@@ -75,7 +75,7 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
             "_processing_context _produce _producer _registry _topic_manager"
         ),
         "quixstreams.dataframe.joins.base:Join": (
-            "_get_transaction _how _merger _prepare_join _register_store"
+            "_get_transaction _grace_ms _how _merger _prepare_join _register_store _store_name"
         ),
         "quixstreams.dataframe.joins.join_interval:IntervalJoin": "_backward_ms _forward_ms",
         "quixstreams.dataframe.windows.definitions:WindowDefinition": "_create_window",
@@ -87,10 +87,17 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "quixstreams.dataframe.windows.time_based:TimeWindow": "_dataframe _on_late",
         "quixstreams.models:Topic": "_key_deserializer",
         "quixstreams.models:TopicManager": (
-            "_auto_create_topics _consumer_group _create_timeout _format_nested_name "
-            "_get_or_create_broker_topic"
+            "_admin _auto_create_topics _consumer_group _create_timeout _extra_config_imports "
+            "_format_nested_name _get_or_create_broker_topic _timeout"
         ),
         "quixstreams.sinks:BatchingSink": "_batches",
+        "quixstreams.state.rocksdb:RocksDBStore": "_partitions_dir",
+        "quixstreams.state.rocksdb.timestamped:TimestampedPartitionTransaction": (
+            "_get_items _min_eligible_timestamps _partition _serialize_value"
+        ),
+        "quixstreams.state.rocksdb.windowed.transaction:WindowedRocksDBPartitionTransaction": (
+            "_get_items _latest_timestamps"
+        ),
     },
 }
 """The private names in each module or ``module:Class``, under keys ``LIBRARY for PURPOSE``."""
