@@ -236,7 +236,8 @@ class ArchiveErasing:
     ) -> list[ArchiveEntry]:
         if archive.manifest is None:
             return []
-        eraser, chunks = scan.erasures.eraser(), []
+        eraser = scan.erasures.eraser()
+        chunks: list[ArchiveEntry] = []
 
         def may_match(entry: ArchiveEntry) -> bool:
             has_records = entry.chunk_bytes or entry.height or is_placeholder(entry.name)
