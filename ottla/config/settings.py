@@ -441,7 +441,7 @@ _OWN_ROWS: Final = (
         kind=Number(minimum=1, maximum=REPLICATION_FACTOR_MAX, unit="replicas"),
         default="1",
         documentation="Default replication factor of a new topic. It cannot exceed the number of "
-        "brokers. If `controller.quorum.voters` has three or more voters, the default is 3.",
+        "brokers. If the cluster has three or more voters, the default is 3.",
         dynamic=True,
     ),
     BrokerSetting(
