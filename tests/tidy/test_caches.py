@@ -105,6 +105,7 @@ OWN_EVICTION = {
     ),
     "An evicted entry must be closed, or removed from its owner.": (
         "cluster/coordination/delivery/windows.py",
+        "cluster/serving/subscribe/paused.py",
         "storage/keys/index_file.py",
     ),
     "The write path reads it without a call.": (

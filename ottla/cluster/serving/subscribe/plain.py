@@ -55,6 +55,11 @@ class PlainSubscription(BaseSubscription):
         self._epochs = b""
         self._taken_bytes = 0
 
+    @property
+    def has_backlog(self) -> bool:
+        """Whether records are known to follow its position."""
+        return self._reader.has_backlog
+
     async def open(self) -> None:
         offsets = await self._first_offsets()
         self.check()

@@ -73,6 +73,11 @@ class TopicReader:
         self._held: dict[_Cursor, Chunk] = {}
         """Only during a ``receive``, so that eviction cannot keep it from making progress."""
 
+    @property
+    def has_backlog(self) -> bool:
+        """Whether records are known to follow the offset of some partition."""
+        return any(each.feed.needs_bulk_read(each.offset) for each in self._cursors.values())
+
     def seek(self, partition: int, offset: int) -> None:
         """Read a partition from an offset."""
         feed_id = FeedId(TopicPartition(self._topic, partition), self._topic_id, self._committed)

@@ -35,6 +35,7 @@ from ottla.cluster.quorum.controller.lease import Lease
 from ottla.cluster.serving.subscribe import calls, options
 from ottla.cluster.serving.subscribe.grouped import GroupSubscription, Identity
 from ottla.cluster.serving.subscribe.ordered import OrderedSubscription
+from ottla.cluster.serving.subscribe.paused import PausedSubscriptions
 from ottla.cluster.serving.subscribe.peers import timed
 from ottla.cluster.serving.subscribe.plain import PlainSubscription
 from ottla.cluster.serving.subscribe.queued import QueueSubscription
@@ -104,6 +105,7 @@ class BrokerSubscribeService:
         self._partition_count = 0
         self._grouped: dict[str, GroupSubscription[Any]] = {}
         self._polls: dict[str, tuple[asyncio.Timeout, asyncio.Event]] = {}
+        self._paused = PausedSubscriptions()
         self._image = host.metadata.image
         self._timer = DeadlineTimer(self._shared.clock, self._check_broker)
         self._connected_at_ms = 0
@@ -151,17 +153,23 @@ class BrokerSubscribeService:
             raise errors.UnknownTopicOrPartitionError(
                 f"there is no topic {request.topic!r}; create it first"
             )
-        count = self._partition_count + len(topic.partitions)
-        if len(self._open) >= SUBSCRIPTIONS_MAX or count > SUBSCRIBED_PARTITIONS_MAX:
+        if not self._has_space_for(topic):
+            self._paused.clear()
+        if not self._has_space_for(topic):
             raise errors.ThrottlingQuotaExceededError(
                 f"this broker has reached its limit of {SUBSCRIPTIONS_MAX} subscriptions or "
                 f"{SUBSCRIBED_PARTITIONS_MAX} subscribed partitions; subscribe at another broker"
             )
         subscription = self._of_kind(request, topic)
-        self._open[subscription], self._partition_count = len(topic.partitions), count
+        self._open[subscription] = len(topic.partitions)
+        self._partition_count += len(topic.partitions)
         self._by_topic.add(topic.name, subscription)
         self._timer.ring_by(subscription.opened_at_ms + _CHECK_INTERVAL_MS)
         return subscription
+
+    def _has_space_for(self, topic: TopicImage) -> bool:
+        count = self._partition_count + len(topic.partitions)
+        return len(self._open) < SUBSCRIPTIONS_MAX and count <= SUBSCRIBED_PARTITIONS_MAX
 
     def _of_kind(self, request: SubscribeRequest, topic: TopicImage) -> BaseSubscription:
         if not request.group:
@@ -226,6 +234,7 @@ class BrokerSubscribeService:
 
     def _check_broker(self) -> None:
         now_ms, gate = self._shared.clock.now_ms(), self._host.gate
+        self._paused.expire(now_ms)
         if self._host.lease.is_held:
             self._connected_at_ms = now_ms
         if gate.is_closing:
@@ -320,7 +329,8 @@ class BrokerSubscribeService:
         *,
         is_busy_with_records: bool,
     ) -> Delivery:
-        subscription = await self.subscribe(request)
+        self._host.gate.check()
+        subscription = self._paused.resume(CALLER.get(), request) or await self.subscribe(request)
         is_kept = False
         try:
             if isinstance(subscription, GroupSubscription):
@@ -328,7 +338,12 @@ class BrokerSubscribeService:
                 delivery = await self._poll_group(subscription, poll, reservation)
                 is_kept = True
                 return delivery
-            return await _within(asyncio.timeout(None), subscription, poll, reservation)
+            assert isinstance(subscription, PlainSubscription)
+            delivery = await _within(asyncio.timeout(None), subscription, poll, reservation)
+            if delivery.parts and subscription.has_backlog:
+                self._paused.pause(subscription, delivery.position, self._shared.clock.now_ms())
+                is_kept = True
+            return delivery
         finally:
             if not is_kept:
                 subscription.close()
