@@ -245,9 +245,18 @@ class Erasures:
                 raise Violation("ErasedIsNotServed", what)
 
     def check_batches(
-        self, partition: TopicPartition, batches: Iterable[RecordBatch], offsets: range, where: str
+        self,
+        partition: TopicPartition,
+        batches: Iterable[RecordBatch],
+        offsets: range,
+        where: str,
+        *,
+        visible_before: int | None = None,
     ) -> None:
-        """Compare what a reader or a log has in a range of offsets with what was committed."""
+        """Compare what a reader or a log has in a range of offsets with what was committed.
+
+        It may lack the records that no reader saw in the first ``visible_before`` batches.
+        """
         ledger = self._invariants.ledger(partition)
         originals = {each.offset: each for each in records_in(ledger.committed_batches)}
         found = {each.offset: each for each in records_in(batches) if each.offset in offsets}
@@ -261,7 +270,7 @@ class Erasures:
             ):
                 what = f"{where} has {record} in {partition}, and not {original}"
                 raise Violation("OthersAreUnchanged", what)
-        needed: Iterable[int] = committed_values(ledger.committed_batches)
+        needed: Iterable[int] = committed_values(ledger.committed_batches[:visible_before])
         if ledger.is_compacted:
             needed = [each.offset for each in ledger.table.values.values()]
         for offset in needed:

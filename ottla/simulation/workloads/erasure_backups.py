@@ -76,6 +76,8 @@ class ErasureBackups(BackupOperator):
         super().__init__(site, source, Capture)
         self._judge = judge
         self._partitions = partitions
+        self._committed: dict[int, dict[TopicPartition, int]] = {}
+        """The committed batches when each backup began. Later transactions may be aborted."""
 
     async def live(self) -> None:
         self._stall_soon()
@@ -99,11 +101,14 @@ class ErasureBackups(BackupOperator):
 
     async def _back_up(self) -> bool:
         attempt = Attempt(self._store, Holder("operator", 1), self.clock, self._bucket.random)
+        ledger = self._source.plan.invariants.ledger
+        committed = {each: len(ledger(each).committed_batches) for each in self._partitions}
         try:
             await self._capture(self._admin, attempt, lambda *_: None).run(full=False)
         except OttlaError as error:
             self._failed("failed backups", error)
             return False
+        self._committed[self._store.numbers()[-1]] = committed
         self.world.counts["backups"] += 1
         self.note(f"has created backup {self._store.numbers()[-1]}")
         return True
@@ -132,4 +137,5 @@ class ErasureBackups(BackupOperator):
             batches = ledger(TopicPartition(name, index)).committed_batches
             _check_places(known, source, batches, name)
             offsets = range(each.start_offset, each.end_offset)
-            self._judge.check_batches(source, batches, offsets, name)
+            count = self._committed[number][source]
+            self._judge.check_batches(source, batches, offsets, name, visible_before=count)
