@@ -11,6 +11,7 @@ from msgspec import Struct
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.forwarding import ForwardingServicer, RemoteLeaders
+from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.forwarding.leader import LocalLeader
 from ottla.cluster.serving.services.produce import BrokerProduceService
@@ -27,6 +28,7 @@ class ForwardingParts(Struct, frozen=True, kw_only=True):
     forwarder: BrokerForwarder
     remote: RemoteLeaders
     servicer: ForwardingServicer
+    gate: CopyGate
 
     async def run(self) -> None:
         """Forward until cancelled."""
@@ -48,7 +50,8 @@ def wire_forwarding(
     def address_by_id(wanted: BrokerId) -> Address:
         return address_of(control.metadata.broker(wanted))
 
-    local = LocalLeader(replicas, produce, readers)
+    gate = CopyGate(control.metadata, control.catch_up, control.surroundings.clock)
+    local = LocalLeader(replicas, produce, readers, gate)
     remote = RemoteLeaders(control.channels, address_by_id, broker_id=control.broker_id)
     forwarder = BrokerForwarder(
         control.metadata,
@@ -57,4 +60,6 @@ def wire_forwarding(
         producer_id=publisher_id("", control.incarnation_id.hex()),
         bytes_max=memory_budget().forwarding_bytes,
     )
-    return ForwardingParts(forwarder=forwarder, remote=remote, servicer=ForwardingServicer(local))
+    return ForwardingParts(
+        forwarder=forwarder, remote=remote, servicer=ForwardingServicer(local), gate=gate
+    )

@@ -25,6 +25,7 @@ from ottla.model.erasures import (
     ERASURES_MAX,
     KEYS_PER_ERASURE_MAX,
     PARTITIONS_PER_ERASURE_MAX,
+    REACH_AGE_MAX_MS,
     SALT_BYTES,
     Erasure,
     ReachKind,
@@ -33,6 +34,7 @@ from ottla.model.erasures import (
 from ottla.model.errors import (
     InvalidRequestError,
     InvalidTopicError,
+    LeaderNotAvailableError,
     PolicyViolationError,
     UnknownTopicOrPartitionError,
 )
@@ -60,6 +62,11 @@ def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[Topi
     return reached
 
 
+def reached_partition_count(image: ClusterImage, names: Sequence[str]) -> int:
+    """Return how many partitions :func:`reached_topics` have."""
+    return sum(len(topic.partitions) for topic, _ in reached_topics(image, names))
+
+
 def record_erasure(
     state: MetadataState, request: RecordErasure, *, rules: ElectionRules, wall_ms: int
 ) -> Decision[None]:
@@ -75,6 +82,7 @@ def record_erasure(
             )
         return decided(state, None)
     topics = tuple(_checked(image, topic, rules) for topic in erasure.topics)
+    _check_current(image, request, wall_ms)
     erasure = replace(erasure, topics=topics, requested_at_ms=wall_ms)
     step = (erasure_recorded(erasure),)
     partitions = sum(len(topic.partitions) for topic in topics)
@@ -90,6 +98,25 @@ def record_erasure(
             f"for {ERASURES_MAX} of {ERASURE_BYTES_MAX} bytes; mirror its topics to a new cluster"
         )
     return decided(state, None, step)
+
+
+def _check_current(image: ClusterImage, request: RecordErasure, wall_ms: int) -> None:
+    """Reject a reach beyond which a dead letter or a scheduled record may have been appended."""
+    topics = request.erasure.topics
+    names = [topic.name for topic in topics if topic.kind is ReachKind.NAMED]
+    if request.asked_at_ms is not None and wall_ms - request.asked_at_ms > REACH_AGE_MAX_MS:
+        reason = f"the request took more than {REACH_AGE_MAX_MS} ms to reach the controller"
+    elif request.partition_count not in (None, reached_partition_count(image, names)):
+        reason = "partitions were added or removed meanwhile"
+    elif any(
+        each.leader_epoch < image.topics[topic.name].partitions[each.partition].leader_epoch
+        for topic in topics
+        for each in topic.partitions
+    ):
+        reason = "the leader of a partition changed meanwhile"
+    else:
+        return
+    raise LeaderNotAvailableError(f"the erasure was not started, because {reason}; retry")
 
 
 def _selection(erasure: Erasure) -> tuple[object, ...]:

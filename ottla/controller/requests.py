@@ -345,10 +345,15 @@ class RecordErasure(TypedRequest[None], frozen=True, kw_only=True):
     """Add an erasure. The controller sets its time, and which of its topics are compacted.
 
     Rejected: ``POLICY_VIOLATION``, ``INVALID_REQUEST``, ``INVALID_TOPIC_EXCEPTION``,
-    ``UNKNOWN_TOPIC_OR_PARTITION``, ``UNKNOWN_TOPIC_ID``.
+    ``UNKNOWN_TOPIC_OR_PARTITION``, ``UNKNOWN_TOPIC_ID``; ``LEADER_NOT_AVAILABLE`` if the reach
+    must be found again.
     """
 
     erasure: Erasure
+    asked_at_ms: int | None = None
+    """The wall time before the leaders were asked for the reach."""
+    partition_count: int | None = None
+    """What :func:`ottla.controller.erasures.reached_partition_count` returned then."""
 
 
 class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):

@@ -27,6 +27,10 @@ ERASURES_MAX: Final = 100_000
 ERASURE_BYTES_MAX: Final = 128 * 1024 * 1024
 """The memory of all erasures together, as :attr:`Erasure.size_bytes` estimates it."""
 
+REACH_AGE_MAX_MS: Final = 10_000
+"""How long after asking the leaders for their log ends an erasure can be recorded. They hold dead
+letters and scheduled records meanwhile."""
+
 _PARTITION_BYTES: Final = 100
 
 

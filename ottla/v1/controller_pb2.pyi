@@ -133,10 +133,14 @@ class SessionAnswer(_message.Message):
 class ControllerRequest(_message.Message):
     __slots__ = ("timeout_ms", "sender_id", "create_topics", "delete_topics", "create_partitions", "alter_topic_configs", "alter_broker_configs", "register_broker", "fence_broker", "unfence_broker", "begin_shutdown", "unregister_broker", "allocate_producer_ids", "set_feature_level", "alter_partitions", "reassign", "elect_leaders", "set_draining", "readmit_voter", "establish_cluster", "alter_client_quotas", "report_logs", "list_reported_logs", "start_moves", "cancel_moves", "describe_moves", "advance_moves", "alter_group_configs", "create_acls", "delete_acls", "alter_user_credentials", "record_data_protection", "add_voter", "remove_voter", "register_schema", "delete_schema_versions", "configure_registry", "reserve_schema_ids", "catch_up", "change_archive", "advance_archive_start", "renew_archive_claim", "record_deletions", "set_demotion", "record_server_plan", "record_erasure")
     class RecordErasure(_message.Message):
-        __slots__ = ("erasure",)
+        __slots__ = ("erasure", "asked_at_ms", "partition_count")
         ERASURE_FIELD_NUMBER: _ClassVar[int]
+        ASKED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
         erasure: _metadata_record_pb2.ErasureRecorded
-        def __init__(self, erasure: _Optional[_Union[_metadata_record_pb2.ErasureRecorded, _Mapping]] = ...) -> None: ...
+        asked_at_ms: int
+        partition_count: int
+        def __init__(self, erasure: _Optional[_Union[_metadata_record_pb2.ErasureRecorded, _Mapping]] = ..., asked_at_ms: _Optional[int] = ..., partition_count: _Optional[int] = ...) -> None: ...
     class RecordDataProtection(_message.Message):
         __slots__ = ("protection",)
         class DataProtection(_message.Message):

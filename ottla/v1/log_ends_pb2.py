@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17ottla/v1/log_ends.proto\x12\x08ottla.v1\"\x93\x01\n\x11GetLogEndsRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x39\n\npartitions\x18\x02 \x03(\x0b\x32%.ottla.v1.GetLogEndsRequest.Partition\x1a\x30\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\x9a\x01\n\x12GetLogEndsResponse\x12.\n\x04\x65nds\x18\x01 \x03(\x0b\x32 .ottla.v1.GetLogEndsResponse.End\x1aT\n\x03\x45nd\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x12\n\nend_offset\x18\x04 \x01(\x03\x32R\n\x07LogEnds\x12G\n\nGetLogEnds\x12\x1b.ottla.v1.GetLogEndsRequest\x1a\x1c.ottla.v1.GetLogEndsResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17ottla/v1/log_ends.proto\x12\x08ottla.v1\"\xa7\x01\n\x11GetLogEndsRequest\x12\x11\n\tbroker_id\x18\x01 \x01(\x05\x12\x39\n\npartitions\x18\x02 \x03(\x0b\x32%.ottla.v1.GetLogEndsRequest.Partition\x12\x12\n\nerasure_id\x18\x03 \x01(\t\x1a\x30\n\tPartition\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\"\x9a\x01\n\x12GetLogEndsResponse\x12.\n\x04\x65nds\x18\x01 \x03(\x0b\x32 .ottla.v1.GetLogEndsResponse.End\x1aT\n\x03\x45nd\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x12\n\nend_offset\x18\x04 \x01(\x03\x32R\n\x07LogEnds\x12G\n\nGetLogEnds\x12\x1b.ottla.v1.GetLogEndsRequest\x1a\x1c.ottla.v1.GetLogEndsResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -23,13 +23,13 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'ottla.v1.log_ends_pb2', _gl
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_GETLOGENDSREQUEST']._serialized_start=38
-  _globals['_GETLOGENDSREQUEST']._serialized_end=185
-  _globals['_GETLOGENDSREQUEST_PARTITION']._serialized_start=137
-  _globals['_GETLOGENDSREQUEST_PARTITION']._serialized_end=185
-  _globals['_GETLOGENDSRESPONSE']._serialized_start=188
-  _globals['_GETLOGENDSRESPONSE']._serialized_end=342
-  _globals['_GETLOGENDSRESPONSE_END']._serialized_start=258
-  _globals['_GETLOGENDSRESPONSE_END']._serialized_end=342
-  _globals['_LOGENDS']._serialized_start=344
-  _globals['_LOGENDS']._serialized_end=426
+  _globals['_GETLOGENDSREQUEST']._serialized_end=205
+  _globals['_GETLOGENDSREQUEST_PARTITION']._serialized_start=157
+  _globals['_GETLOGENDSREQUEST_PARTITION']._serialized_end=205
+  _globals['_GETLOGENDSRESPONSE']._serialized_start=208
+  _globals['_GETLOGENDSRESPONSE']._serialized_end=362
+  _globals['_GETLOGENDSRESPONSE_END']._serialized_start=278
+  _globals['_GETLOGENDSRESPONSE_END']._serialized_end=362
+  _globals['_LOGENDS']._serialized_start=364
+  _globals['_LOGENDS']._serialized_end=446
 # @@protoc_insertion_point(module_scope)

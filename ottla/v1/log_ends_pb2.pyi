@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class GetLogEndsRequest(_message.Message):
-    __slots__ = ("broker_id", "partitions")
+    __slots__ = ("broker_id", "partitions", "erasure_id")
     class Partition(_message.Message):
         __slots__ = ("topic_id", "partition")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
@@ -17,9 +17,11 @@ class GetLogEndsRequest(_message.Message):
         def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ...) -> None: ...
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
     broker_id: int
     partitions: _containers.RepeatedCompositeFieldContainer[GetLogEndsRequest.Partition]
-    def __init__(self, broker_id: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[GetLogEndsRequest.Partition, _Mapping]]] = ...) -> None: ...
+    erasure_id: str
+    def __init__(self, broker_id: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[GetLogEndsRequest.Partition, _Mapping]]] = ..., erasure_id: _Optional[str] = ...) -> None: ...
 
 class GetLogEndsResponse(_message.Message):
     __slots__ = ("ends",)

@@ -19,8 +19,11 @@ class PartitionId(NamedTuple):
 
 LogEnds: TypeAlias = Mapping[PartitionId, PartitionReach]
 
-AskLogEnds: TypeAlias = Callable[[BrokerId, Sequence[PartitionId]], Awaitable[LogEnds]]
-"""Returns the whole logs of the partitions that a broker leads; none if it does not respond."""
+AskLogEnds: TypeAlias = Callable[[BrokerId, str, Sequence[PartitionId]], Awaitable[LogEnds]]
+"""Returns the whole logs of the partitions that a broker leads; none if it does not respond.
+
+The string is the id of the erasure, for which that broker then holds dead letters and due records.
+"""
 
 
 class ErasuresService(Protocol):

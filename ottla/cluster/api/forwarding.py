@@ -24,6 +24,7 @@ class Forwarder(Protocol):
         timeout_ms: int,
         topic_id: TopicId | None = None,
         uses_reserve: bool = False,
+        erasure_count: int = 0,
     ) -> asyncio.Future[PartitionAppended]:
         """Queue one batch, as ``BatchBuilder.build`` returns it; the future is its commit.
 
@@ -31,6 +32,8 @@ class Forwarder(Protocol):
         one with a producer id and a sequence number is appended once; any other may be appended
         again by a retry. With ``topic_id``, a new topic of the same name does not get the batch.
         With ``uses_reserve``, a full disk accepts it, and it overtakes batches without that flag.
+        Such a batch has copies of stored records, and ``erasure_count`` is how many erasures of the
+        metadata were applied to them.
 
         This method never raises. Cancelling the future withdraws a batch that was not sent yet.
         The future fails with:
@@ -38,5 +41,6 @@ class Forwarder(Protocol):
         * :exc:`ThrottlingQuotaExceededError`: too much is queued; nothing was appended.
         * :exc:`UnknownTopicOrPartitionError`: there is no such partition.
         * :exc:`RequestTimedOutError`: not committed within ``timeout_ms``; it may still be.
+        * :exc:`LeaderNotAvailableError`: there is a newer erasure; build the batch again.
         * any error with which the leader rejects the batch, such as :exc:`MessageTooLargeError`.
         """

@@ -112,6 +112,8 @@ class PartitionToAppend(Struct, frozen=True):
     """What the service knows of the transaction."""
     uses_reserve: bool = False
     """Whether a broker is moving these records out of another log, which a full disk allows."""
+    last_check: Callable[[], None] | None = None
+    """Is called just before the append, and raises the error that rejects it."""
     only_deletes: bool = False
     """Whether the service has found nothing but tombstones, for a topic with a size limit."""
 

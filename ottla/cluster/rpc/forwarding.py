@@ -124,6 +124,7 @@ class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
                 leader_epoch=run.leader_epoch,
                 batches=run.batches,
                 uses_reserve=run.uses_reserve,
+                erasure_count=run.erasure_count,
             )
         return request
 
@@ -207,4 +208,4 @@ def _run(run: pb.ForwardRequest.Run) -> Run:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
     name = TopicPartition(run.topic, run.partition)
     epoch = LeaderEpoch(run.leader_epoch)
-    return Run(name, topic_id, epoch, list(run.batches), run.uses_reserve)
+    return Run(name, topic_id, epoch, list(run.batches), run.uses_reserve, run.erasure_count)

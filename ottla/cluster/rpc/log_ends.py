@@ -31,12 +31,13 @@ RESPONSE_TIMEOUT_MS: Final = 3_000
 async def get_log_ends(
     channels: BrokerChannels,
     address: Address,
+    erasure_id: str,
     partitions: Sequence[PartitionId],
     *,
     caller: BrokerId,
 ) -> LogEnds:
     """Return the logs that another broker leads; none if it does not respond in time."""
-    request = pb.GetLogEndsRequest(broker_id=caller)
+    request = pb.GetLogEndsRequest(broker_id=caller, erasure_id=erasure_id)
     async for topic_id, partition in paced(partitions):
         request.partitions.add(topic_id=topic_id.bytes, partition=partition)
     timeout_s = RESPONSE_TIMEOUT_MS / 1000
@@ -55,7 +56,9 @@ async def get_log_ends(
 class LogEndsServicer(pb_grpc.LogEndsServicer):
     """Serves other brokers."""
 
-    def __init__(self, led_here: Callable[[Sequence[PartitionId]], Awaitable[LogEnds]]) -> None:
+    def __init__(
+        self, led_here: Callable[[str, Sequence[PartitionId]], Awaitable[LogEnds]]
+    ) -> None:
         self._led_here = led_here
 
     def add_to(self, server: grpc.aio.Server) -> None:
@@ -73,7 +76,8 @@ class LogEndsServicer(pb_grpc.LogEndsServicer):
         except OttlaError as error:
             await abort(context, error)
         response = pb.GetLogEndsResponse()
-        async for (topic_id, partition), end in paced((await self._led_here(partitions)).items()):
+        ends = await self._led_here(request.erasure_id, partitions)
+        async for (topic_id, partition), end in paced(ends.items()):
             response.ends.add(
                 topic_id=topic_id.bytes,
                 partition=partition,

@@ -76,6 +76,8 @@ class _Letter(NamedTuple):
 class _Target(NamedTuple):
     topic_partition: TopicPartition
     topic_id: TopicId
+    erasure_count: int
+    """How many erasures there were before any original was read."""
 
 
 class Source(Protocol):
@@ -191,7 +193,8 @@ class DeadLetterWriter:
             if refusal := copy_refusal(configs, group_id, self._hosted.topic_partition.topic):
                 raise refusal
         number = self._hosted.topic_partition.partition % len(topic.partitions)
-        return _Target(TopicPartition(name, number), topic.topic_id)
+        erasure_count = len(self._context.metadata.image.erasures)
+        return _Target(TopicPartition(name, number), topic.topic_id, erasure_count)
 
     async def _append(
         self, machine: DeliveryMachine, target: _Target, letters: Sequence[_Letter]
@@ -210,6 +213,7 @@ class DeadLetterWriter:
                 timeout_ms=DEAD_LETTER_TIMEOUT_MS,
                 topic_id=target.topic_id,
                 uses_reserve=True,
+                erasure_count=target.erasure_count,
             )
         except TopicFullError:
             raise  # No smaller batch would be accepted.

@@ -303,6 +303,7 @@ class Schedule:
                 timeout_ms=DELIVERY_TIMEOUT_MS,
                 topic_id=delivery.topic_id,
                 uses_reserve=True,
+                erasure_count=self._erasure_count,
             )
             self._in_flight[committed] = None
             committed.add_done_callback(partial(self._completed, delivery))

@@ -15,6 +15,7 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.erasures import AskLogEnds, LogEnds, PartitionId
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.controller.erasures import reached_topics
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.erasures import PartitionReach, ReachKind, TopicReach
@@ -37,8 +38,12 @@ _PAUSE_MIN_MS: Final = 20
 _PAUSE_MAX_MS: Final = 500
 
 
-async def led_here(replicas: ReplicaManager, partitions: Sequence[PartitionId]) -> LogEnds:
-    """Return the whole logs of those partitions that this broker leads."""
+async def led_here(
+    replicas: ReplicaManager, gate: CopyGate, erasure_id: str, partitions: Sequence[PartitionId]
+) -> LogEnds:
+    """Return the whole logs of those partitions that this broker leads, and hold their copies."""
+    if not await gate.hold(erasure_id, partitions):
+        return {}
     return {
         each: PartitionReach(
             partition=each.partition,
@@ -63,7 +68,7 @@ async def find_reach(
         for topic, _, ranges in selected
         async for each in paced(ranges)
     }
-    ends = await _log_ends(wanted, metadata, ask)
+    ends = await _log_ends(request.erasure_id, wanted, metadata, ask)
     reaches = []
     for topic, kind, ranges in selected:
         partitions = [
@@ -106,13 +111,13 @@ def _within(log: PartitionReach, offsets: OffsetRange, topic: str) -> PartitionR
 
 
 async def _log_ends(
-    topic_names: dict[PartitionId, str], metadata: MetadataCache, ask: AskLogEnds
+    erasure_id: str, topic_names: dict[PartitionId, str], metadata: MetadataCache, ask: AskLogEnds
 ) -> LogEnds:
     deadline, backoff = Deadline(LEADERS_TIMEOUT_MS), Backoff(_PAUSE_MIN_MS, _PAUSE_MAX_MS)
     ends: dict[PartitionId, PartitionReach] = {}
     missing = topic_names
     while True:
-        ends |= await _ask_leaders(missing, metadata, ask)
+        ends |= await _ask_leaders(erasure_id, missing, metadata, ask)
         missing = {each: name for each, name in missing.items() if each not in ends}
         if not missing:
             return ends
@@ -126,7 +131,7 @@ async def _log_ends(
 
 
 async def _ask_leaders(
-    topic_names: dict[PartitionId, str], metadata: MetadataCache, ask: AskLogEnds
+    erasure_id: str, topic_names: dict[PartitionId, str], metadata: MetadataCache, ask: AskLogEnds
 ) -> LogEnds:
     image = metadata.image
     epochs: defaultdict[BrokerId, dict[PartitionId, int]] = defaultdict(dict)
@@ -136,7 +141,9 @@ async def _ask_leaders(
             partition = topic.partitions[each.partition]
             if partition.leader in image.brokers:
                 epochs[partition.leader][each] = partition.leader_epoch
-    responses = await asyncio.gather(*(ask(leader, list(led)) for leader, led in epochs.items()))
+    responses = await asyncio.gather(
+        *(ask(leader, erasure_id, list(led)) for leader, led in epochs.items())
+    )
     return {
         each: end
         for led, response in zip(epochs.values(), responses, strict=True)

@@ -19,6 +19,7 @@ from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.serving.erasures.reach import find_reach
 from ottla.cluster.serving.erasures.status import named_topics, statuses_of
+from ottla.controller.erasures import reached_partition_count
 from ottla.controller.requests import RecordErasure
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
@@ -27,6 +28,7 @@ from ottla.model.errors import InvalidRequestError, ResourceNotFoundError
 from ottla.model.image import BrokerImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.record.erasing import key_digests
+from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
 
@@ -51,7 +53,9 @@ class BrokerErasuresService:
         ask_log_ends: AskLogEnds,
         ask_holdings: AskHoldings,
         workers: Executor,
+        clock: Clock,
     ) -> None:
+        self._clock = clock
         self._controller = controller
         self._metadata = metadata
         self._catch_up = catch_up
@@ -73,6 +77,8 @@ class BrokerErasuresService:
                 f"another erasure has the id {request.erasure_id!r}; choose a new id"
             )
         principal, host = CALLER.get()
+        asked_at_ms = self._clock.wall_ms()
+        partition_count = reached_partition_count(self._metadata.image, request.topics)
         erasure = Erasure(
             erasure_id=request.erasure_id,
             topics=await find_reach(request, self._metadata, self._ask_log_ends),
@@ -98,7 +104,10 @@ class BrokerErasuresService:
             until_ms=erasure.until_ms,
         )
         await self._controller.submit(
-            RecordErasure(erasure=erasure), timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS
+            RecordErasure(
+                erasure=erasure, asked_at_ms=asked_at_ms, partition_count=partition_count
+            ),
+            timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS,
         )
 
     async def describe(self, ids: Collection[str] = (), after_id: str = "") -> ErasurePage:

@@ -114,9 +114,11 @@ class BrokerForwarder:
         timeout_ms: int,
         topic_id: TopicId | None = None,
         uses_reserve: bool = False,
+        erasure_count: int = 0,
     ) -> asyncio.Future[PartitionAppended]:
         name, number = topic_partition
-        chunk = Chunk(number, batch, size_bytes=len(batch) + BATCH_OVERHEAD_BYTES)
+        size_bytes = len(batch) + BATCH_OVERHEAD_BYTES
+        chunk = Chunk(number, batch, size_bytes=size_bytes, erasure_count=erasure_count)
         request = PendingChunks(
             [chunk],
             timeout_ms=timeout_ms,
@@ -226,9 +228,14 @@ class BrokerForwarder:
             queue.settle([LeaderNotAvailableError("it has no leader")] * len(batches))
         else:
             name, topic_id, uses_reserve = queue.destination
-            run, began_ms = Run(name, topic_id, epoch, batches, uses_reserve), self._clock.now_ms()
+            erasure_count = queue.erasure_count if uses_reserve else 0
+            run = Run(name, topic_id, epoch, batches, uses_reserve, erasure_count)
+            began_ms = self._clock.now_ms()
             queue.settle(await self._leader_at(leader).append(run))
             self._flights.responded(leader, (self._clock.now_ms() - began_ms) / 1000)
+            is_outdated = uses_reserve and erasure_count < len(self._metadata.image.erasures)
+            if is_outdated and queue.failure is not None:
+                queue.fail_all(_outdated(name))  # Also the later batches, to keep the order.
         if queue.failure is not None:
             self._flights.landed(queue)
             delay_ms = backoff_delay_ms(partition.failures, RETRY_MIN_MS, RETRY_MAX_MS)
@@ -261,6 +268,12 @@ def _leadership(image: ClusterImage, destination: Destination) -> _Leadership | 
 
 def _unknown(name: TopicPartition) -> OttlaError:
     return UnknownTopicOrPartitionError(f"partition {name} does not exist, or was deleted")
+
+
+def _outdated(name: TopicPartition) -> OttlaError:
+    return LeaderNotAvailableError(
+        f"an erasure started while records were on their way to {name}; they are read again"
+    )
 
 
 def _not_running() -> OttlaError:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import Executor
+from functools import partial
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -20,6 +21,7 @@ from ottla.cluster.api.services import (
 )
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.cluster.serving.forwarding.repeats import confirm_repeat
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
@@ -41,6 +43,8 @@ class Run(Struct, frozen=True):
     batches: Sequence[bytes]
     uses_reserve: bool = False
     """See :attr:`PartitionToAppend.uses_reserve`."""
+    erasure_count: int = 0
+    """With ``uses_reserve``, how many erasures the sender knew when it built the oldest batch."""
 
 
 class Leader(Protocol):
@@ -72,13 +76,16 @@ class LocalLeader:
     """The :class:`Leader` of the partitions that this broker leads."""
 
     def __init__(
-        self, partitions: ReplicaManager, produce: ProduceService, readers: Executor
+        self, partitions: ReplicaManager, produce: ProduceService, readers: Executor, gate: CopyGate
     ) -> None:
+        self._gate = gate
         self._readers = readers
         self._partitions = partitions
         self._produce = produce
 
     async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
+        if run.uses_reserve:
+            await self._gate.expire()
         begun: list[Result[PendingProduce]] = []
         for batch in run.batches:
             try:
@@ -109,13 +116,20 @@ class LocalLeader:
 
     async def _begin(self, run: Run, batch: bytes) -> PendingProduce:
         addressed_partition(self._partitions, run.topic_partition, run.topic_id, run.leader_epoch)
-        batches = (RecordBatch.at(batch),)
+        part = PartitionToAppend(
+            run.topic_partition,
+            (RecordBatch.at(batch),),
+            uses_reserve=run.uses_reserve,
+            last_check=partial(self._check_copy, run) if run.uses_reserve else None,
+        )
         pending = await self._produce.prepare_and_begin(
-            [PartitionToAppend(run.topic_partition, batches, uses_reserve=run.uses_reserve)],
-            acks=ACKS_ALL,
-            timeout_ms=RUN_COMMIT_TIMEOUT_MS,
+            [part], acks=ACKS_ALL, timeout_ms=RUN_COMMIT_TIMEOUT_MS
         )
         results = pending.results()
         if results is not None and isinstance(results[0], OttlaError):
             raise results[0]
         return pending
+
+    def _check_copy(self, run: Run) -> None:
+        addressed_partition(self._partitions, run.topic_partition, run.topic_id, run.leader_epoch)
+        self._gate.check(run.topic_partition, run.topic_id, run.leader_epoch, run.erasure_count)

@@ -77,6 +77,11 @@ class PartitionQueue:
         """Whether all chunks have been released."""
         return not (self._waiting or self._run)
 
+    @property
+    def erasure_count(self) -> int:
+        """The fewest erasures that were applied to a batch of the run."""
+        return min((batch.members[0].chunk.erasure_count for batch in self._run), default=0)
+
     def add(self, chunk: Chunk, request: PendingChunks[Any]) -> None:
         """Queue a chunk; it is released when it leaves the queue."""
         self._waiting.append(_Queued(chunk, request))

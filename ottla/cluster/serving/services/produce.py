@@ -515,6 +515,8 @@ class BrokerProduceService:
     ) -> PartitionAppended:
         if part.topic_partition.topic == SCHEDULED_RECORDS:
             return _accepted(part, partition)
+        if part.last_check is not None:
+            part.last_check()
         batches = part.batches
         rules = partition.settings.rules
         knows = partition.log.producer_states.knows

@@ -157,7 +157,14 @@ class Forwarder:
         self._world = world
 
     async def append(
-        self, topic_partition, batch, *, timeout_ms, topic_id=None, uses_reserve=False
+        self,
+        topic_partition,
+        batch,
+        *,
+        timeout_ms,
+        topic_id=None,
+        uses_reserve=False,
+        erasure_count=0,
     ):
         name, number = topic_partition
         result = await self._world.append(batch, name=name, number=number)

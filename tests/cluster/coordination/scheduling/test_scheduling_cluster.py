@@ -3,8 +3,14 @@
 import pytest
 
 from ottla.cluster.api.services import PartitionToAppend
-from ottla.model.erasure_requests import ErasureRequest
-from ottla.model.errors import MessageTooLargeError, OutOfOrderSequenceError
+from ottla.cluster.serving.forwarding.copy_gate import HOLD_MS
+from ottla.model.erasure_requests import ErasureRequest, OffsetRange
+from ottla.model.errors import (
+    MessageTooLargeError,
+    OffsetOutOfRangeError,
+    OttlaError,
+    OutOfOrderSequenceError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.batch import HEADER_BYTES, split_batches, with_header
@@ -125,6 +131,51 @@ def test_an_erased_record_is_no_longer_pending_and_is_never_delivered(cluster, f
     cluster.wait(6_000)
 
     assert delivered(cluster, target) == [b"bob"]
+
+
+def erase(cluster, **selection):
+    """Return a list that gets the error, or ``None``."""
+    process, results = leader_of(cluster).process, []
+    request = ErasureRequest(erasure_id="e", topics=("web",), **selection)
+
+    async def start():
+        try:
+            results.append(await process.broker.services.erasures.erase(request))
+        except OttlaError as error:
+            results.append(error)
+
+    process.run("erase", lambda: process.spawn(start()))
+    return results
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_a_record_that_is_due_while_its_erasure_starts_does_not_survive(cluster, number):
+    target, clock = TopicPartition("web", number), leader_of(cluster).process.clock
+    first_ms = clock.wall_ms() + 3_000
+    for each in range(20):
+        due_ms, pair = first_ms + 50 * each, [b"ada", b"bob"]
+        schedule(cluster, target, pair, due_ms=due_ms, sequence=2 * each, is_keyed=True)
+    cluster.until(lambda: delivered(cluster, target), 4_000)
+
+    results = erase(cluster, keys=(b"ada",))
+    cluster.wait(6)  # The broker has caught up, and the erasure is not committed yet.
+    for machine in cluster.machines:
+        machine.stall(("ottla-raft",), for_ms=400)
+    cluster.wait(5_000)
+
+    assert results == [None]
+    assert delivered(cluster, target) == [b"bob"] * 20
+
+
+def test_deliveries_continue_after_an_erasure_that_was_not_recorded(cluster):
+    target = TopicPartition("web", 0)
+    results = erase(cluster, offsets=(OffsetRange(partition=0, start_offset=5),))
+    cluster.until(lambda: results, 1_000)
+    assert isinstance(results[0], OffsetOutOfRangeError)
+
+    schedule(cluster, target, [b"v"])
+
+    cluster.until(lambda: delivered(cluster, target), HOLD_MS + 2_000)
 
 
 def set_clocks(cluster, step_ms):
