@@ -146,6 +146,9 @@ in flight per partition (KIP-98).
 SEQUENCE_MAX: Final = 2**31 - 1
 """The largest sequence number of an idempotent producer; the next one is 0."""
 
+SCHEDULED_DELIVERY_TIMEOUT_MS: Final = 15_000
+"""How long the forwarder keeps a due record: longer than a fail-over. It is then read again."""
+
 # --- Topics -----------------------------------------------------------------------
 
 TOPIC_NAME_CHARACTERS_MAX: Final = 249

@@ -43,6 +43,7 @@ from ottla.simulation.world import Violation, World
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
 
 _WORD: Final = re.compile(rb"<[kv]\d+>")
+_SCHEDULE_DIRECTORY: Final = f"/{SCHEDULED_RECORDS}-0/"
 _OLDER_FILES: Final = ("wrong files", "wrong journals", "restored backups")
 
 
@@ -64,6 +65,8 @@ class Requested:
     """Of the records that it must remove from the named topics."""
     values: set[bytes] = field(default_factory=set)
     """Those of which it must remove every copy."""
+    delivered: set[bytes] = field(default_factory=set)
+    """The scheduled values of its range whose tombstones were committed before the request."""
     late: set[bytes] = field(default_factory=set)
     """Those that were taken from ``values``, because a broker copied them beyond the reach."""
     confirmed_ms: float = inf
@@ -118,7 +121,7 @@ class Erasures:
 
     def begin(self, request: ErasureRequest) -> Requested:
         """Note a request before it is first sent."""
-        erasure = Requested(request)
+        erasure, finished = Requested(request), self._finished_schedules()
         for partition, ledger in self._invariants.ledgers.items():
             if partition.topic in request.topics:
                 copies = Counter(map(value_of, records_in(ledger.written_batches)))
@@ -126,6 +129,7 @@ class Erasures:
                     if erasure.selects(partition, record):
                         erasure.places.add((partition, record.offset))
                         self._add_value(erasure, value_of(record), copies[value_of(record)])
+                        erasure.delivered |= finished & {value_of(record)}
             elif partition.topic == SCHEDULED_RECORDS and erasure.is_by_keys_alone:
                 words = {
                     each for batch in ledger.committed_batches for each in words_in(batch.view)
@@ -137,6 +141,16 @@ class Erasures:
                 )
         self.requested.append(erasure)
         return erasure
+
+    def _finished_schedules(self) -> set[bytes]:
+        """A schedule's id is its value without the brackets."""
+        return {
+            b"<%s>" % record.key.partition(b"/")[2]
+            for partition, ledger in self._invariants.ledgers.items()
+            if partition.topic == SCHEDULED_RECORDS
+            for record in records_in(ledger.committed_batches)
+            if record.key is not None and record.value is None
+        }
 
     def _add_value(self, erasure: Requested, value: bytes, copies: int) -> None:
         """A retry or a repeated delivery may have put the same value outside a range."""
@@ -208,6 +222,11 @@ class Erasures:
     def search_cluster(self) -> None:
         """Search all disks, also those of brokers that are down, and the archive."""
         self._search_cluster(self.secrets(self.done()), "ErasedIsGone")
+        # A repeated delivery may have put these elsewhere, so only the schedule's log is searched.
+        words = {word: each.request.erasure_id for each in self.done() for word in each.delivered}
+        for machine in self._machines if words else ():
+            files = [it for it in machine.disk.stored_files() if _SCHEDULE_DIRECTORY in it[0]]
+            _search(files, words, f"broker {machine.id}", "ErasedIsGone")
 
     def _search_cluster(self, secrets: Mapping[bytes, str], invariant: str) -> None:
         for machine in self._machines:

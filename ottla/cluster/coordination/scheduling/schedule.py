@@ -34,7 +34,7 @@ from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
 from ottla.model.erasures import Erasure
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
-from ottla.model.limits import MIB
+from ottla.model.limits import MIB, SCHEDULED_DELIVERY_TIMEOUT_MS
 from ottla.record.batch import RecordBatch, split_batches
 from ottla.record.erasing import Eraser
 from ottla.record.records import iterate_records
@@ -64,9 +64,6 @@ SET_BACK_MIN_MS: Final = 5_000
 BARRIER_TIMEOUT_MS: Final = 5_000
 FAILURE_PAUSE_MS: Final = 200
 """After the log could not be read, or did not commit a barrier in time."""
-
-DELIVERY_TIMEOUT_MS: Final = 15_000
-"""How long the forwarder keeps a delivery: longer than a fail-over. It is then read again."""
 
 LOADED: Final = Event("scheduled.loaded")
 STALLED: Final = Event("scheduled.stalled", Severity.WARNING)
@@ -300,7 +297,7 @@ class Schedule:
             committed = context.forwarder.append(
                 delivery.topic_partition,
                 delivery.builder.build(),
-                timeout_ms=DELIVERY_TIMEOUT_MS,
+                timeout_ms=SCHEDULED_DELIVERY_TIMEOUT_MS,
                 topic_id=delivery.topic_id,
                 uses_reserve=True,
                 erasure_count=self._erasure_count,

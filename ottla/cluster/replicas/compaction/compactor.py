@@ -63,7 +63,7 @@ from ottla.runtime.files import FileSystem
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
 from ottla.storage.directory.log_manager import LogManager
-from ottla.storage.log.compaction_note import write_compacted_to
+from ottla.storage.log.compaction_note import read_compacted_to, write_compacted_to
 from ottla.storage.log.compaction_plan import (
     Assessment,
     PlannedCompaction,
@@ -217,6 +217,41 @@ class Compactor:
             await self._erase_due()
         await self.compactions.stop()
 
+    async def compact_to(self, partition: Partition, end_offset: int) -> bool:
+        """Take a step towards compacting a log up to an offset; return whether it is.
+
+        It is for :attr:`erase`, and works even if compaction is disabled.
+
+        Raises:
+            StorageError: the disk has failed.
+        """
+        log = partition.log
+        if end_offset <= log.log_start_offset:
+            return True
+        is_waiting = self._retry_at_ms.get(partition, 0) > self._clock.now_ms()
+        if is_waiting or not (self.swaps.is_hosted(partition) and _is_usable(partition)):
+            return False
+        if log.closed_end_offset < end_offset:
+            log.roll(now_ms=self._clock.wall_ms())
+        if _ready_end(partition) < end_offset:
+            partition.sync()
+            return False
+        candidate = _Candidate(
+            partition, _compactable_end(partition), partition.removable_before, 0.0
+        )
+        assess = partial(self._assess, [candidate], self._group_bytes_max())
+        for _, found in await self.swaps.on_log_thread(assess):
+            if found.plan is not None:
+                await self._compact(_Planned(partition, found.plan))
+        read = partial(read_compacted_to, log.directory, file_system=self._file_system)
+        try:
+            return (await self.swaps.on_log_thread(read)).offset >= end_offset
+        except OSError:
+            return False  # It was deleted meanwhile, or the next write gets the error.
+
+    def _group_bytes_max(self) -> int:
+        return max(SMALL_SEGMENT_BYTES, self._directory.spare.available_bytes())
+
     async def _erase_due(self) -> None:
         if self.erase is not None:
             await self.erase()
@@ -270,9 +305,8 @@ class Compactor:
             and partition not in self._retry_at_ms
             and _is_usable(partition)
         ]
-        group_bytes_max = max(SMALL_SEGMENT_BYTES, self._directory.spare.available_bytes())
         assessed = await self.swaps.on_log_thread(
-            partial(self._assess, candidates, group_bytes_max)
+            partial(self._assess, candidates, self._group_bytes_max())
         )
         self._publish(assessed)
         planned = [

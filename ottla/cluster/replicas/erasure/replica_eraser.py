@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.compaction.swaps import LogChangedError
+from ottla.cluster.replicas.erasure.delivered import DeliveredRecords
 from ottla.cluster.replicas.erasure.passes import ErasurePasses, PassFailedError
 from ottla.cluster.replicas.erasure.progress import KnownErasures, PartitionKey
 from ottla.cluster.replicas.partitions.partition import Partition
@@ -23,7 +24,7 @@ from ottla.model.erasures import Erasure, Holding, Place
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.runtime.clock import Clock
+from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
 
@@ -53,7 +54,7 @@ class ReplicaEraser:
         sweep: Callable[[], Awaitable[None]],
         wait_for_syncs: Callable[[], Awaitable[None]],
         discard_index: Callable[[Partition], Awaitable[None]],
-        clock: Clock,
+        clock: BrokerClock,
     ) -> None:
         """Run in the task of ``compactor``. The callables raise if they leave anything."""
         self._broker_id = broker_id
@@ -66,6 +67,7 @@ class ReplicaEraser:
             wait_for_syncs=wait_for_syncs,
             discard_index=discard_index,
         )
+        self._delivered = DeliveredRecords(compactor, clock)
         self._swaps = compactor.swaps
         compactor.erase = self.run_due
         self._sweep = sweep
@@ -125,6 +127,7 @@ class ReplicaEraser:
         try:
             with suppress(LogChangedError):
                 await self._passes.apply(partition)
+                await self._delivered.apply(partition, self._known.of(key))
         except (PassFailedError, StorageError) as error:
             if isinstance(error, StorageError) and self._swaps.is_hosted(partition):
                 partition.directory.fail(error)
@@ -168,7 +171,7 @@ class ReplicaEraser:
         state = partition, len(reaches), partition.log.cuts, self._known.reached_end(partition)
         if self._finished.get(key) == state and not partition.is_truncating:
             return {}
-        found = self._known.unfinished(partition)
+        found = self._delivered.unfinished(partition, reaches) | self._known.unfinished(partition)
         if not found:
             self._finished[key] = state
         elif (failure := self._failures.get(key)) is not None:

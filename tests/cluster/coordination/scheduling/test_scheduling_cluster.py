@@ -178,6 +178,32 @@ def test_deliveries_continue_after_an_erasure_that_was_not_recorded(cluster):
     cluster.until(lambda: delivered(cluster, target), HOLD_MS + 2_000)
 
 
+def is_done(cluster):
+    process, pages = leader_of(cluster).process, []
+
+    async def describe():
+        pages.append(await process.broker.services.erasures.describe())
+
+    process.run("describe", lambda: process.spawn(describe()))
+    cluster.until(lambda: pages, 4_000)
+    return pages[0].erasures[0].is_done
+
+
+def test_no_file_has_a_delivered_record_when_the_erasure_of_its_offset_is_done(cluster):
+    target = TopicPartition("web", 0)
+    schedule(cluster, target, [b"<erased>"])
+    schedule(cluster, target, [b"<pending>"], delay_ms=YEAR_MS // 365, sequence=1)
+    cluster.until(lambda: delivered(cluster, target), 1_000)
+
+    results = erase(cluster, offsets=(OffsetRange(partition=0),))
+    cluster.until(lambda: results, 1_000)
+    cluster.until(lambda: is_done(cluster), 30_000)
+
+    for machine in cluster.machines:
+        stored = b"".join(content for _, content in machine.disk.stored_files())
+        assert (b"<erased>" in stored, b"<pending>" in stored) == (False, True)
+
+
 def set_clocks(cluster, step_ms):
     for machine in cluster.machines:
         machine.process.clock.wall_offset_ms += step_ms

@@ -1,0 +1,90 @@
+"""Removes the values of delivered records from ``__scheduled_records``, after a range is erased.
+
+A scheduled record has no offset or timestamp of its target, so a range cannot select it. But its
+delivery is followed by a tombstone. So each replica waits until those tombstones are written, and
+then compacts its whole log. Nothing records that it has, so it does so again after a restart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct, field
+
+from ottla.cluster.replicas.compaction.compactor import Compactor
+from ottla.cluster.replicas.erasure.progress import Reach
+from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.model.limits import SCHEDULED_DELIVERY_TIMEOUT_MS
+from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.runtime.clock import BrokerClock
+
+SETTLE_MS: Final = SCHEDULED_DELIVERY_TIMEOUT_MS + 5_000
+"""By then, a delivery that began before the erasure has its tombstone, or will be repeated."""
+
+
+class _Progress(Struct):
+    partition: Partition
+    finished: int = -1
+    """The number of the last erasure that it has finished."""
+    seen_ms: dict[int, int] = field(default_factory=dict)
+    """When each later one was first seen."""
+    target: tuple[int, int] | None = None
+    """The number of an erasure, and the offset up to which the log must be compacted for it."""
+
+
+class DeliveredRecords:
+    """See the module. Used on the event loop, by the task that also compacts."""
+
+    def __init__(self, compactor: Compactor, clock: BrokerClock) -> None:
+        self._compactor = compactor
+        self._clock = clock
+        self._progress: dict[int, _Progress] = {}
+
+    def unfinished(self, partition: Partition, reaches: Sequence[Reach]) -> dict[str, str]:
+        """Return the ids of the erasures for which a replica must be compacted, with the reason."""
+        return {
+            each.erasure.erasure_id: "delivered records are yet to be compacted"
+            for each in self._waiting(partition, reaches)
+        }
+
+    async def apply(self, partition: Partition, reaches: Sequence[Reach]) -> None:
+        """Take the next step; raises :exc:`StorageError`."""
+        waiting = self._waiting(partition, reaches)
+        if not waiting:
+            return
+        progress, log = self._progress_of(partition), partition.log
+        if progress.target is None:
+            following = partition.following
+            settled = [each.number for each in waiting if self._is_settled(each, progress)]
+            if not settled or not (partition.is_leader or (following and following.is_in_sync)):
+                return
+            partition.apply_journaled()
+            progress.target = settled[-1], log.log_end_offset
+        number, end_offset = progress.target
+        if await self._compactor.compact_to(partition, min(end_offset, log.log_end_offset)):
+            progress.finished, progress.target = number, None
+            progress.seen_ms = {it: ms for it, ms in progress.seen_ms.items() if it > number}
+
+    def _is_settled(self, reach: Reach, progress: _Progress) -> bool:
+        now_ms = self._clock.now_ms()
+        return (
+            now_ms - progress.seen_ms.setdefault(reach.number, now_ms) >= SETTLE_MS
+            or self._clock.confirmed_ms() - reach.erasure.requested_at_ms >= SETTLE_MS
+        )
+
+    def _waiting(self, partition: Partition, reaches: Sequence[Reach]) -> list[Reach]:
+        if partition.topic_partition.topic != SCHEDULED_RECORDS:
+            return []
+        finished = self._progress_of(partition).finished
+        return [
+            each
+            for each in reaches
+            if each.number > finished and each.offsets.end_offset and not each.erasure.key_digests
+        ]
+
+    def _progress_of(self, partition: Partition) -> _Progress:
+        number = partition.topic_partition.partition
+        if number not in self._progress or self._progress[number].partition is not partition:
+            self._progress[number] = _Progress(partition)
+        return self._progress[number]
