@@ -61,6 +61,7 @@ def wire_scheduler(
         segment_bytes=SEGMENT_BYTES,
         more_configs={
             "delete.retention.ms": str(TOMBSTONE_RETENTION_MS),
+            "min.compaction.lag.ms": "0",  # the brokers' default may exceed the maximum
             "max.compaction.lag.ms": str(COMPACTION_LAG_MAX_MS),
         },
         voters=len(config.quorum.ids(config.node.node_id)),

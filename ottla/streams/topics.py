@@ -26,6 +26,7 @@ LAG_MAX_MS: Final = 7 * 86_400_000
 """How long an application keeps deleted values if its topics set no shorter limit."""
 
 _LAG: Final = "max.compaction.lag.ms"
+_MIN_LAG: Final = "min.compaction.lag.ms"
 
 
 def has_rows(topic: Topic) -> bool:
@@ -55,7 +56,7 @@ class ClusterTopics(TopicManager):
     default_num_partitions = _AS_THE_CLUSTER_DOES
     default_replication_factor = _AS_THE_CLUSTER_DOES
     _extra_config_imports = frozenset(
-        {*TopicManager._extra_config_imports, _LAG, "delete.retention.ms", "segment.ms"}
+        {*TopicManager._extra_config_imports, _MIN_LAG, _LAG, "delete.retention.ms", "segment.ms"}
     )
 
     @property
@@ -70,15 +71,19 @@ class ClusterTopics(TopicManager):
 
     def changelog_topic(self, *args: Any, config: TopicConfig, **others: Any) -> Topic:
         """Return the topic with the changes of a state."""
-        limits = {_LAG: self.lag_ms}
+        limits = self._limits_of_changelog()
         return super().changelog_topic(*args, config=_copied(config, limits), **others)
 
     def tighten_internal_topics(self) -> None:
         """Pass the limit on to internal topics that were created before it was set."""
         for topic in self.changelog_topics_list:
-            self._lower(topic, {_LAG: self.lag_ms})
+            self._lower(topic, self._limits_of_changelog())
         for topic in self.repartition_topics.values():
             self._lower(topic, self._limits_of_repartition(topic.broker_config))
+
+    def _limits_of_changelog(self) -> dict[str, int]:
+        """The minimum comes first, because brokers reject a maximum below it."""
+        return {_MIN_LAG: 0, _LAG: self.lag_ms}
 
     def _limits_of_repartition(self, config: TopicConfig) -> dict[str, int]:
         """Purging removes only whole segments, so those must end in time."""

@@ -14,6 +14,7 @@ QUICK_CLEANING = {
     "log.flush.offset.checkpoint.interval.ms": "1000",
     "log.retention.check.interval.ms": "1000",
     "log.segment.delete.delay.ms": "0",
+    "log.cleaner.min.compaction.lag.ms": "3600000",  # which internal topics must not inherit
 }
 pytestmark = [
     pytest.mark.streams,
@@ -32,7 +33,7 @@ DELETED = "Zq8vXw1KpL5nRt7YbM3c"
 
 
 def create_customers(site, **configs):
-    configs = {"cleanup.policy": "compact", **configs}
+    configs = {"cleanup.policy": "compact", "min.compaction.lag.ms": "0", **configs}
     with Admin(site.broker.grpc) as admin:
         admin.create_topics([NewTopic("customers", partitions=2, configs=configs)])
 
