@@ -10,8 +10,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import nats
-
 from benchmarks.load.tool import build_for_nats
 from benchmarks.systems.system import HOST, PATIENCE_S, System, addresses_of
 from compat.installation import COMPONENTS, NATS_VERSION, ensure
@@ -95,6 +93,8 @@ class JetStream(System):
         return answer
 
     def _ask(self, subject: str, body: str = "", timeout_s: float = 3.0) -> dict[str, Any] | None:
+        import nats  # noqa: PLC0415 -- only a run against NATS needs its client
+
         async def request() -> bytes:
             address = f"nats://{HOST}:{self.ports[0]}"
             async with await nats.connect(address, allow_reconnect=False) as client:

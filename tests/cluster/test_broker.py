@@ -31,6 +31,7 @@ IN_THE_BACKGROUND = {
     "degradation": "a slow broker is demoted",
     "disk full handoff": "others lead while its disk is full, once there are other voters",
     "disk watch": "a stalled disk is noticed",
+    "erasure of kept directories": "erased records leave the replicas that were kept",
     "rounds": "what is acknowledged is on the disk",
     "forwarding": "appends follow a change of leader",
     "groups": "members of groups that are silent are missed",

@@ -40,6 +40,7 @@ def kept_offsets(disk):
         for name in disk.list(DIRECTORY)
         if name.endswith("-truncated")
         for file in disk.list(DIRECTORY / name)
+        if file.endswith(".log")
         for each in split_batches(disk.read(DIRECTORY / name / file))
     ]
 

@@ -208,7 +208,7 @@ async def test_what_a_leader_lacks_that_was_elected_without_this_log_is_kept_bes
     await pair.copied()
     assert pair.records(pair.one) == pair.records(pair.two)
     (kept,) = (name for name in pair.one.disk.list(DIRECTORY) if name.endswith("-truncated"))
-    (file,) = pair.one.disk.list(DIRECTORY / kept)
+    (file,) = (name for name in pair.one.disk.list(DIRECTORY / kept) if name.endswith(".log"))
     batches = split_batches(pair.one.disk.read(DIRECTORY / kept / file))
     assert [each.header.base_offset for each in batches] == [1, 2]
     assert file == f"{1:020d}.log"
