@@ -138,5 +138,7 @@ async def _response(published: Published, sequence: int) -> pubsub_pb2.PublishRe
         if start:
             await give_way(Work.WRITE)
         for partition, offset in positions[start : start + _POSITIONS_PER_STEP]:
-            add(partition=partition, offset=offset)
+            position = add()  # Keyword arguments would take longer.
+            position.partition = partition
+            position.offset = offset
     return response

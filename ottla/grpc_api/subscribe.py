@@ -139,7 +139,10 @@ def _response(delivery: Delivery) -> Iterator[bytes]:
                 if headers:
                     add_header = record.headers.add
                     for name, header_value in headers:
-                        add_header(key=name, value=header_value)
+                        header = add_header()
+                        header.key = name
+                        if header_value is not None:
+                            header.value = header_value
                 if ack_ids is not None:
                     record.ack_id = next(ack_ids)
                     record.delivery_count = delivery_count

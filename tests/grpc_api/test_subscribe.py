@@ -67,6 +67,14 @@ async def test_the_first_position_of_latest_resumes_without_loss(broker):
     assert await values(await subscribe(broker, position=first.position), 1) == [b"new"]
 
 
+async def test_null_empty_and_repeated_headers_are_delivered_as_published(broker):
+    headers = [{"key": "é", "value": b"1"}, {"key": "é", "value": b""}, {"key": "null"}]
+    request = pb.PublishRequest(topic="web", records=[{"headers": headers}])
+    await pubsub_pb2_grpc.PubSubStub(broker.channel).Publish(request)
+    (record,) = await receive(await subscribe(broker), 1)
+    assert list(record.headers) == list(request.records[0].headers)
+
+
 async def test_a_successor_gets_exactly_the_unacknowledged_records(broker):
     await publish(broker, b"a", b"b", b"c")
     first = await subscribe(broker, group="g", max_unacknowledged=2)

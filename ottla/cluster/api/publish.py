@@ -13,7 +13,6 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from ottla.model.ids import Offset
 from ottla.record.builder import Headers
 
 PUBLISH_RECORDS_MAX: Final = 10_000
@@ -50,7 +49,7 @@ class Publication(Struct, frozen=True):
 class Published(Struct, frozen=True):
     """Where the records of one request are committed."""
 
-    positions: list[tuple[int, Offset]]
+    positions: list[tuple[int, int]]
     """The partition and offset of each record, in the order of the request."""
     partition_count: int
     """How many partitions the topic has now."""

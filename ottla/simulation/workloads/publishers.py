@@ -37,7 +37,7 @@ from ottla.simulation.world import Violation, World
 TOPIC: Final = "published"
 KEYS: Final = (b"a", b"b", b"c", b"d", None)
 
-_Position = tuple[int, Offset]
+_Position = tuple[int, int]
 
 
 class _Publisher(Client):
@@ -158,7 +158,7 @@ class PublishWorkload:
         stored: dict[bytes | None, _Position] = {}
         for partition in partitions_of(self.topics):
             for offset, value in values[partition].items():
-                position = partition.partition, offset
+                position: _Position = partition.partition, offset
                 if stored.setdefault(value, position) != position:
                     raise Violation("PublishedOnce", f"{value!r} is at {stored[value]}, {position}")
         for client in self._clients:

@@ -20,7 +20,7 @@ from ottla.cluster.api.publish import (
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.forwarding.pending import BATCH_RECORDS_MAX, Chunk
 from ottla.model.errors import InvalidRecordError, InvalidRequestError, RefusedBatchError
-from ottla.model.ids import NO_BROKER, NO_OFFSET, Offset
+from ottla.model.ids import NO_BROKER, NO_OFFSET
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX
@@ -117,12 +117,13 @@ class Plan:
 
     def published(self) -> Published:
         """Return the request's result, once all its chunks are committed."""
-        positions, is_repeat = [(-1, NO_OFFSET)] * self.record_count, False
+        positions: list[tuple[int, int]] = [(-1, NO_OFFSET)] * self.record_count
+        is_repeat = False
         for chunk in self.chunks:
             assert chunk.appended is not None
             is_repeat |= chunk.appended.is_repeat
             for offset, index in enumerate(chunk.indexes, chunk.appended.base_offset):
-                positions[index] = chunk.partition, Offset(offset)
+                positions[index] = chunk.partition, offset
         return Published(positions, len(self.topic.partitions), is_repeat)
 
     def check_records(self, schema_check: RecordCheck | None) -> None:

@@ -43,9 +43,8 @@ _OFFSET: Final = itemgetter(0)
 
 def size_of(record: Record) -> int:
     """Return how much a record counts towards the limits of memory and of a response."""
-    _, _, key, value, headers = record
-    size_bytes = _RECORD_OVERHEAD_BYTES + len(key or b"") + len(value or b"")
-    for name, header_value in headers:
+    size_bytes = _RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"")
+    for name, header_value in record.headers:
         size_bytes += _HEADER_OVERHEAD_BYTES + len(name.encode()) + len(header_value or b"")
     return size_bytes
 

@@ -34,6 +34,7 @@ from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, MIB
+from ottla.record.records import Record
 from ottla.runtime.bounded_map import for_each
 from ottla.runtime.clock import Clock
 from ottla.runtime.response_memory import Reservation
@@ -51,7 +52,7 @@ SHARED_DELIVERIES_BYTES_MAX: Final = 1 * MIB
 """Records of deliveries that a broker keeps, with their encodings, for further subscriptions."""
 
 _RECORD_COST_US: Final = 5
-_RECORD_OVERHEAD_BYTES: Final = size_of((0, 0, None, None, ()))  # type: ignore[arg-type]
+_RECORD_OVERHEAD_BYTES: Final = size_of(Record(0, 0, None, None, ()))
 
 
 class Shared(Struct, frozen=True, kw_only=True):
