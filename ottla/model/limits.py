@@ -389,6 +389,11 @@ CONNECT_START_TIMEOUT_MS: Final = 180_000
 a busy machine.
 """
 
+# --- Subscriptions -----------------------------------------------------------------
+
+CHUNK_KEPT_MS: Final = 5_000
+"""How long a broker caches records for subscribers, and so may deliver them after a deletion."""
+
 # --- Sinks of streams -------------------------------------------------------------
 
 SINK_REQUEST_TIMEOUT_MS: Final = 8_000

@@ -4,6 +4,9 @@ Records also stay in the journal, and in files that have left their logs and awa
 *sweep* follows whenever a replica has finished an erasure, or has left the broker: it removes those
 files now, and zeroes the journal. Until then the replica counts as unfinished. A broker also sweeps
 once after each start, because nothing records that it has.
+
+Any broker may have cached the records for its subscribers. So a replica that has rewritten a
+segment also reports the erasure until those caches have expired.
 """
 
 from __future__ import annotations
@@ -24,12 +27,16 @@ from ottla.model.erasures import Erasure, Holding, Place
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.limits import CHUNK_KEPT_MS
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
 
 ERASURE_RETRY_MS: Final = 10_000
 """The pause after a failure, such as a full disk. A retry reads up to the same segment again."""
+
+CACHED_MS: Final = CHUNK_KEPT_MS + 2_000
+"""The margin is for a read that was under way, and for the timer that evicts its records."""
 
 ERASURE_FAILED: Final = Event("erasure.failed", Severity.WARNING)
 
@@ -83,6 +90,7 @@ class ReplicaEraser:
         self._swept_count = 0
         """How many erasures there were at the last sweep."""
         self._sweep_failure = ""
+        self._cached_until_ms: dict[tuple[TopicPartition, str], int] = {}
 
     async def holdings(self, erasures: Sequence[Erasure]) -> Iterable[Holding]:
         """Return what this broker's replicas and journal may still have of some erasures."""
@@ -105,15 +113,35 @@ class ReplicaEraser:
             if self._known.numbers[each.erasure_id] >= self._swept_count
         ]
 
+    async def cached(self, erasures: Sequence[Erasure]) -> Iterable[Holding]:
+        """Return what subscribers may still get from a cache. Ask after :meth:`holdings`."""
+        ids, now_ms = {each.erasure_id for each in erasures}, self._clock.now_ms()
+        return [
+            Holding(
+                erasure_id=erasure_id,
+                place=Place.REPLICA,
+                topic=name.topic,
+                partition=name.partition,
+                reason="its records stay cached for a few seconds",
+            )
+            for (name, erasure_id), until_ms in self._cached_until_ms.items()
+            if erasure_id in ids and now_ms < until_ms
+        ]
+
     async def run_due(self) -> None:
         """Do all that can be done now. Not while a log is being compacted."""
         if not self._hosted.image.erasures:
             return
+        now_ms = self._clock.now_ms()
+        self._cached_until_ms = {k: v for k, v in self._cached_until_ms.items() if now_ms < v}
         if unfinished := await self._unfinished():
             names = {name for name, _ in unfinished}
             async for key, name in paced(list(self._assigned.items())):
                 if name in names and (partition := self._hosted.by_topic_id(*key)) is not None:
+                    erased_segments = partition.log.erased_segments
                     await self._apply(key, partition)
+                    if partition.log.erased_segments != erased_segments:
+                        self._wait_for_caches(name)
             await self._passes.end_round()
         count = len(self._hosted.image.erasures)
         unfinished = await self._unfinished()
@@ -136,6 +164,10 @@ class ReplicaEraser:
             self._failures[key] = _Failure(str(error), self._clock.now_ms() + ERASURE_RETRY_MS)
         else:
             self._failures.pop(key, None)
+
+    def _wait_for_caches(self, name: TopicPartition) -> None:
+        until_ms = self._clock.now_ms() + CACHED_MS
+        self._cached_until_ms |= {each: until_ms for each in self._unswept if each[0] == name}
 
     async def _sweep_after(self, finished: set[tuple[TopicPartition, str]], count: int) -> None:
         try:

@@ -25,7 +25,7 @@ from ottla.cluster.serving.subscribe.decoding import Chunk, Decoder
 from ottla.cluster.serving.subscribe.peers import Peers, new_backoff, timed
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
-from ottla.model.limits import KIB, MIB, REQUEST_BYTES_MAX
+from ottla.model.limits import CHUNK_KEPT_MS, KIB, MIB, REQUEST_BYTES_MAX
 from ottla.record.subscription_ids import EARLIEST_OFFSET
 from ottla.runtime.clock import Clock
 from ottla.runtime.deadline_timer import DeadlineTimer
@@ -43,9 +43,6 @@ BULK_BATCH_BYTES_MAX: Final = 2 * MIB
 
 BULK_READS_PER_LEADER_MAX: Final = 8
 """Bulk reads in flight or being decoded; twice a leader's threads for reads from disk."""
-
-CHUNK_KEPT_MS: Final = 5_000
-"""How long a chunk is cached, and so how long after their deletion records may be delivered."""
 
 _CHUNK_OVERHEAD_BYTES: Final = 500
 _OFFSET: Final = attrgetter("offset")

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.subscribe import SubscribeRequest
-from ottla.cluster.serving.subscribe.feeds import CHUNK_KEPT_MS
 from ottla.cluster.serving.subscribe.plain import PlainSubscription
+from ottla.model.limits import CHUNK_KEPT_MS
 
 PAUSED_SUBSCRIPTIONS_MAX: Final = 100
 """More clients than this evict each other's records from the cache anyway."""

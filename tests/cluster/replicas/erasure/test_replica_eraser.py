@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished
-from ottla.cluster.replicas.erasure.replica_eraser import ERASURE_RETRY_MS
+from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
 from ottla.model.erasures import Place
 from ottla.model.ids import Offset
 from ottla.record.batch import RecordBatch
@@ -89,6 +89,17 @@ async def test_replica_and_journal_are_held_until_the_erasure_has_run(world):
     await request(world, reach_of(await fill(world)), keys=[ADA])
 
     assert await held(eraser_of(world), world) == {(Place.REPLICA, ""), (Place.JOURNAL, "")}
+
+
+async def test_erased_records_count_as_cached_until_the_caches_of_subscribers_expire(world):
+    await request(world, reach_of(await fill(world)), keys=[ADA])
+    eraser = eraser_of(world)
+
+    await eraser.run_due()
+
+    assert [each.topic for each in await eraser.cached(world.image.erasures)] == ["web"]
+    world.clock.passed_ms += CACHED_MS
+    assert not await eraser.cached(world.image.erasures)
 
 
 async def test_record_written_after_the_request_stays(world):
