@@ -114,7 +114,7 @@ class SubscribeParts:
         )
         groups = GroupRelay(services.groups, control.metadata, settings)
         self._new_session = lambda: RelaySession(
-            services, groups, gate, control.lease, service.handlers | self.other_handlers
+            services, groups, gate, service.handlers | self.other_handlers
         )
         forwarding = LeaveForwarding(services.groups, peers, control.broker_id)
         return replace(services, subscribe=service, groups=forwarding)

@@ -269,6 +269,7 @@ class World:
         )
         self._serve()
         self._tasks: list[asyncio.Task[None]] = []
+        self.holds_lease = True
 
     def _serve(self) -> None:
         self.produce = BrokerProduceService(
@@ -281,6 +282,7 @@ class World:
             clock=self.clock,
             gate=self.gate,
             replicas=ReadReplicas(self.metadata, broker_id=self.broker_id),
+            holds_lease=lambda: self.holds_lease,
         )
         self.offsets = BrokerOffsetsService(
             self.replicas,

@@ -142,6 +142,7 @@ class ConsumerReader:
         *,
         readers: Executor,
         replicas: ReadReplicas | None = None,
+        holds_lease: Callable[[], bool] = lambda: True,
     ) -> None:
         """Read on the threads of ``readers`` what has to wait for the disk.
 
@@ -153,6 +154,7 @@ class ConsumerReader:
         self._ahead = ReadAhead()
         self._shared: Recent[Hashable, PartitionFetched] = Recent(SHARED_READS_BYTES_MAX)
         self._replicas = replicas
+        self._holds_lease = holds_lease
 
     @property
     def placement(self) -> ClusterImage | None:
@@ -185,8 +187,8 @@ class ConsumerReader:
         Raises:
             UnknownTopicOrPartitionError, UnknownTopicIdError, NotLeaderOrFollowerError: not here.
             FencedLeaderEpochError, UnknownLeaderEpochError: the leader epoch is not ours.
-            OffsetNotAvailableError: a new leader does not know yet what is committed, or a
-                follower does not have what is.
+            OffsetNotAvailableError: a new leader does not know yet what is committed, a leader
+                may have been replaced, or a follower does not have what is committed.
             OffsetOutOfRangeError: ``offset`` is outside the log and its archive.
             StorageError: the disk failed, or the archive cannot be read.
             ThrottlingQuotaExceededError: no memory for the first batch became free in time.
@@ -281,6 +283,12 @@ class ConsumerReader:
             high_watermark = leader.served_high_watermark
             if high_watermark is None:
                 high_watermark = partition.served_high_watermark  # raises the reason
+            if offset > high_watermark and not self._holds_lease():
+                # The offset may be from a successor, and out of range would reset the consumer.
+                raise OffsetNotAvailableError(
+                    f"this broker may no longer lead {partition.topic_partition}, and has not "
+                    f"committed offset {offset}; refresh the metadata, and retry"
+                )
             if requested.rack and self._replicas is not None:
                 preferred = self._replicas.preferred(partition, rack=requested.rack, offset=offset)
         else:

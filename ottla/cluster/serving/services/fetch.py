@@ -14,7 +14,7 @@ A fetch without a session is a session of one poll.
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 
 from ottla.cluster.api.gate import Gate
@@ -57,13 +57,16 @@ class BrokerFetchService:
         clock: Clock,
         gate: Gate,
         replicas: ReadReplicas | None = None,
+        holds_lease: Callable[[], bool],
     ) -> None:
         """Wait in ``reads``.
 
         ``readers`` are the threads for reads that wait for the disk.
         ``replicas`` says where else a reader might read; ``None``: nowhere.
         """
-        self._reader = ConsumerReader(partitions, readers=readers, replicas=replicas)
+        self._reader = ConsumerReader(
+            partitions, readers=readers, replicas=replicas, holds_lease=holds_lease
+        )
         self._reads = reads
         self._clock = clock
         self._gate = gate

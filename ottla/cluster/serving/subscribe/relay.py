@@ -26,7 +26,6 @@ from ottla.cluster.api.share import (
     PartitionToShare,
     ShareSession,
 )
-from ottla.cluster.quorum.controller.lease import Lease
 from ottla.cluster.serving.subscribe import calls
 from ottla.cluster.serving.subscribe.relay_groups import GroupRelay
 from ottla.model.errors import (
@@ -59,13 +58,11 @@ class RelaySession:
         services: Services,
         groups: GroupRelay,
         gate: Gate,
-        lease: Lease,
         for_clients: Handlers,
     ) -> None:
         """``services`` check no rights; ``for_clients`` serve this broker's subscriptions."""
         self._services = services
         self._gate = gate
-        self._lease = lease
         self._shares: dict[str, tuple[ShareSession, calls.OpenShare]] = {}
         self._handlers: Handlers = {
             calls.ReadPartition: self._read,
@@ -118,8 +115,6 @@ class RelaySession:
             if call.offset < (self._services.offsets.log_start_here(call.topic_partition) or 0):
                 raise
         await asyncio.sleep(LEADER_CONFIRMATION_MS / 1000)
-        if not self._lease.is_held:
-            raise OffsetNotAvailableError(f"this broker may no longer lead {call.topic_partition}")
         return await self._read_from(call, call.offset, waits=False)
 
     async def _read_from(

@@ -13,6 +13,7 @@ from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
     NotLeaderOrFollowerError,
+    OffsetNotAvailableError,
     OffsetOutOfRangeError,
     UnknownLeaderEpochError,
     UnknownTopicIdError,
@@ -122,6 +123,16 @@ async def test_offset_outside_the_log_is_out_of_range(world: World, offset: int)
     assert isinstance(bad, FetchFailed)
     assert isinstance(bad.error, OffsetOutOfRangeError)
     assert isinstance(good, PartitionFetched)
+
+
+async def test_leader_without_its_lease_calls_no_later_offset_out_of_range(world: World) -> None:
+    await world.appended(batch(b"a", b"b", b"c"))
+    world.holds_lease = False
+
+    (later,), (committed,) = await fetch(world, at(4)), await fetch(world, at(0))
+
+    assert isinstance(later.error, OffsetNotAvailableError)
+    assert committed.next_offset == 3
 
 
 async def test_deleted_offset_is_out_of_range(world: World) -> None:
