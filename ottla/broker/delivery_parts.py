@@ -25,13 +25,17 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     control = parts.control
     clock = control.surroundings.clock
     authorizer = authorizer_of(config, control.metadata)
+
+    def holds_lease() -> bool:
+        return control.lease.is_held
+
     context = DeliveryContext(
         settings=config.groups.coordinator.share,
         metadata=control.metadata,
         partitions=parts.replicas,
-        holds_lease=lambda: control.lease.is_held,
+        holds_lease=holds_lease,
         reads=parts.waiters.reads,
-        reader=ConsumerReader(parts.replicas, readers=parts.readers),
+        reader=ConsumerReader(parts.replicas, readers=parts.readers, holds_lease=holds_lease),
         offsets=BrokerOffsetsService(
             parts.replicas,
             deletions=parts.waiters.deletions,
