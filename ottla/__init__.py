@@ -11,4 +11,4 @@ Read in this order:
 * ``client`` and ``cli``: what users call. ARCHITECTURE.md describes the other packages.
 """
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
