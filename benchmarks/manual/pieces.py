@@ -35,7 +35,7 @@ PIECES: Final = {
     ),
     "start": Piece(["start"]),
     "writes": Piece(
-        ["waiting", "lone", "java", "tasks", "three", "queues", "failover"],
+        ["waiting", "lone", "publish", "java", "tasks", "three", "queues", "failover"],
         "--workers 16 --warm 180",
     ),
     "brokers": Piece(["brokers"], "--systems ottla"),

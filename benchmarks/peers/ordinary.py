@@ -7,12 +7,14 @@ share the running systems. A system gets one long warm-up, and a short one for e
 from __future__ import annotations
 
 import os
+import random
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Final
 
 from benchmarks import processes
+from benchmarks.interfaces import inputs
 from benchmarks.load import logins, programs
 from benchmarks.load.programs import Figures
 from benchmarks.load.tool import Load
@@ -153,6 +155,22 @@ def _python(flags: Flags, bench: Bench, **options: str) -> None:
         _rounds(bench, loads, run)
 
 
+def _publish(bench: Bench) -> None:
+    """Apache Kafka has no gRPC, so it gets the same records from franz-go."""
+    input_file = bench.directory / "input.jsonl"
+    inputs.draw(input_file, random.randrange(10**6))
+    flags = {"clients": 64, "action": "write", "input": input_file}
+
+    def run(system: System, load: Load) -> Figures:
+        via = {}
+        if isinstance(system, Ottla):
+            via = {"via": "publish", "addresses": addresses_of(system.peer_ports)}
+        return franz_go(bench, flags | via)(system, load)
+
+    with warm_topics(bench, PARTITIONS, run) as loads:
+        _rounds(bench, loads, run)
+
+
 def _rounds(bench: Bench, loads: Mapping[System, Load], run: Run) -> None:
     for system in bench.turns(list(loads)):
         with bench.attempt(system.name):
@@ -183,6 +201,7 @@ def _brokers_s(system: System) -> float:
 WORKS: Final[Mapping[str, Callable[[Bench], None]]] = {
     "waiting": partial(_applications, PARTITIONS, {"clients": 64}),
     "lone": partial(_applications, PARTITIONS, {"clients": 1}),
+    "publish": _publish,
     "light": partial(_applications, PARTITIONS, _LIGHT, warm_clients=10),
     "batched": partial(_applications, 1, _BATCHED, warm_clients=16),
     "many": partial(_applications, MANY_PARTITIONS, {**MANY, "consumers": 2, "seconds": 3}),

@@ -26,6 +26,7 @@ _LIGHT: Final = (*_PACED, "cores %")
 _PYTHON: Final = (*_THROUGHPUT, "client us")
 _JAVA: Final = "Java's `ProducerPerformance` with its defaults, 1 KB, no keys"
 _TASKS: Final = "64 waiting tasks in one process: `ottla.client` on Ottla, aiokafka on Kafka"
+_PUBLISH: Final = "64 waiting clients, mixed sizes: gRPC's `Publish` on Ottla, franz-go on Kafka"
 _MANY: Final = "50 clients, 2,000 records/s in all, linger 5 ms, 48 partitions, 2 consumers"
 _RATIO_GOALS: Final = {
     ("lone", "p50"): 1.5,
@@ -65,6 +66,7 @@ def _by_rate(figure: str) -> Iterator[Row]:
 ORDINARY: Final[Sections] = {
     **_section("1 client, one record at a time", "lone", _LATENCY),
     **_section("64 such clients", "waiting", _THROUGHPUT),
+    **_section(_PUBLISH, "publish", _THROUGHPUT),
     **_section("10 clients, 200 records/s in all, no linger, 1 consumer", "light", _LIGHT),
     **_section("5,000 records/s, linger 5 ms, 1 partition, 1 consumer", "batched", _LIGHT),
     **_section(_MANY, "many", _PACED),
