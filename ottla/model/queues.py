@@ -12,18 +12,15 @@ DEAD_LETTER_TOPIC: Final = dead_letters.TOPIC_SETTING
 COPY_RECORD: Final = dead_letters.COPY_SETTING
 KEEP_UNFINISHED: Final = "share.retention.keep.unfinished"
 OFFSET_RESET: Final = "share.auto.offset.reset"
-
-RETRY_DEFAULTS: Final = {
-    "share.delivery.count.limit": "10",
-    "share.retry.backoff.ms": "1000",
-    "share.retry.backoff.max.ms": "300000",
-}
-"""Ten attempts over eight and a half minutes outlast the restart of a database."""
+ISOLATION_LEVEL: Final = "share.isolation.level"
 
 GROUP_DEFAULTS: Final = {
     OFFSET_RESET: "earliest",
-    "share.isolation.level": "read_committed",
-    **RETRY_DEFAULTS,
+    ISOLATION_LEVEL: "read_committed",
+    # Ten attempts over eight and a half minutes outlast the restart of a database.
+    "share.delivery.count.limit": "10",
+    "share.retry.backoff.ms": "1000",
+    "share.retry.backoff.max.ms": "300000",
     COPY_RECORD: "true",
 }
 

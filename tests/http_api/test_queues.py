@@ -4,7 +4,9 @@ import asyncio
 
 import pytest
 
-from ottla.model.queues import RETRY_DEFAULTS
+from ottla.client.admin.queue_creation import own_configs
+from ottla.model.administration import ConfigResource
+from ottla.model.queues import GROUP_DEFAULTS, ISOLATION_LEVEL, OFFSET_RESET
 from tests.http_api.served import MEMBER
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -28,7 +30,23 @@ async def test_rejected_job_is_a_dead_letter_although_no_queue_was_created(api, 
     assert [(each.value, each.cause) for each in letters] == [(b'"job"', "why")]
     configs = (await api.admin.describe_queue(name)).configs
     assert configs["share.retention.keep.unfinished"] == ("false" if other_group else "true")
-    assert RETRY_DEFAULTS.items() <= configs.items()
+
+
+@pytest.mark.parametrize(
+    ("query", "chosen"),
+    [
+        ("", {}),
+        ("start=latest", {OFFSET_RESET: "latest"}),
+        ("read_uncommitted=true", {ISOLATION_LEVEL: "read_uncommitted"}),
+    ],
+)
+async def test_first_subscriber_stores_the_settings_of_a_queue(api, query, chosen):
+    topic = await api.topic("job")
+
+    await poll(api, topic, f"wait_ms=1&{query}")
+
+    stored = await own_configs(api.admin, ConfigResource.group(topic.rpartition("/")[2]))
+    assert (GROUP_DEFAULTS | chosen).items() <= stored.items()
 
 
 async def test_subscription_is_refused_if_no_dead_letter_topic_can_be_created(api):

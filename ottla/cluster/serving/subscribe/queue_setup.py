@@ -1,8 +1,8 @@
-"""Gives the share group of a subscription what it needs to lose no job, with the caller's rights.
+"""Makes the share group of a subscription a queue, with the caller's rights.
 
-That is a dead-letter topic, a queue's retries and, if the group has its topic's name, protection
-from retention. Where the group starts stays as it is, because the subscription chooses that. A
-group that has a setting for dead letters is left alone.
+The group gets the same settings and dead-letter topic as one that a worker creates, except that
+the subscription may choose the start and the isolation level. A group that has a setting for dead
+letters is left alone.
 
 A caller without the rights cannot subscribe, because its failed records would be dropped.
 """
@@ -14,6 +14,7 @@ from typing import Final
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import Services
+from ottla.cluster.api.subscribe import Start, SubscribeRequest
 from ottla.config.share_settings import allows_dead_letters
 from ottla.controller.requests import NewTopic
 from ottla.model.administration import ConfigChange, ConfigResource
@@ -28,8 +29,10 @@ from ottla.model.queues import (
     DEAD_LETTER_DEFAULTS,
     DEAD_LETTER_PREFIX,
     DEAD_LETTER_TOPIC,
+    GROUP_DEFAULTS,
+    ISOLATION_LEVEL,
     KEEP_UNFINISHED,
-    RETRY_DEFAULTS,
+    OFFSET_RESET,
 )
 
 SETUP_TIMEOUT_MS: Final = 10_000
@@ -44,12 +47,13 @@ class QueueSetup:
         self.services: Services
         """Those that apply the caller's rights; set when they exist."""
 
-    async def ensure(self, group: str, topic: TopicImage, caller: Caller) -> int:
+    async def ensure(self, request: SubscribeRequest, topic: TopicImage, caller: Caller) -> int:
         """Return the metadata offset that a leader needs for the group."""
+        group = request.group
         if not self._is_set_up(group):
             token = CALLER.set(caller)
             try:
-                await self._set_up(group, topic)
+                await self._set_up(request, topic)
             except OttlaError as error:
                 if error.retriable:
                     raise
@@ -66,10 +70,15 @@ class QueueSetup:
         own = self._metadata.image.group_configs.get(group, {})
         return DEAD_LETTER_TOPIC in own or COPY_RECORD in own
 
-    async def _set_up(self, group: str, topic: TopicImage) -> None:
+    async def _set_up(self, request: SubscribeRequest, topic: TopicImage) -> None:
+        group = request.group
         letters = DEAD_LETTER_PREFIX + group
         image = self._metadata.image
-        wanted = {DEAD_LETTER_TOPIC: letters, COPY_RECORD: "true", **RETRY_DEFAULTS}
+        wanted = {**GROUP_DEFAULTS, DEAD_LETTER_TOPIC: letters}
+        if request.start is Start.LATEST:
+            wanted[OFFSET_RESET] = "latest"
+        if request.read_uncommitted:
+            wanted[ISOLATION_LEVEL] = "read_uncommitted"
         if group == topic.name:
             wanted[KEEP_UNFINISHED] = "true"
         own = image.group_configs.get(group, {})

@@ -100,9 +100,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
             self.member = replace(self.member, epoch=epoch)
             if not self._has_joined:
                 setup = self._shared.queues
-                self._metadata_offset = await setup.ensure(
-                    self.request.group, self.topic, self.caller
-                )
+                self._metadata_offset = await setup.ensure(self.request, self.topic, self.caller)
             self.joined()
             self.topic_changed(self.topic)
 
