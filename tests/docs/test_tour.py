@@ -53,7 +53,7 @@ EXPECTED = {
     "ottla key get seats a1": r"\Aalice",
     "ottla cluster status --watch": r"^cluster\t",
     "kill -9 $(cat ~/.local/share/ottla/broker-1/.lock)": r"\A\Z",
-    "ottla consume logins --group readers --from-beginning": r"login",
+    "ottla consume logins --group readers": r"login",
     "ottla group lag readers": r"readers\tlogins\t0\t",
     "ottla log dump ~/.local/share/ottla/broker-0/logins-0 --records": r'key "alice" value "login"',
     "curl -s localhost:8092/metrics | grep ottla_ | head": r"ottla_requests_total",
