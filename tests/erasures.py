@@ -47,6 +47,7 @@ def eraser_of(world, compactions=None, discard_index=_no_index):
     return ReplicaEraser(
         world.broker_id,
         world.replicas,
+        world.metadata.erasures,
         compactor_of(world, compactions or CompactionsHere(world.disk)),
         sweep=world.maintenance.sweep,
         wait_for_syncs=world.rounds.barrier,

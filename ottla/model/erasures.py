@@ -7,7 +7,6 @@ metadata when it is done, because an old replica may return, or a backup may be 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
@@ -115,13 +114,6 @@ class Erasure:
             for topic in self.topics
             if topic.topic_id == topic_id and (reach := topic.of(partition)) is not None
         ]
-
-
-def erasures_of(
-    erasures: Iterable[Erasure], topic_id: TopicId, partition: int
-) -> tuple[Erasure, ...]:
-    """Return those that apply to a partition, in the same order."""
-    return tuple(each for each in erasures if each.reaches(topic_id, partition))
 
 
 class Place(Enum):

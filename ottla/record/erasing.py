@@ -23,6 +23,8 @@ from operator import and_
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from msgspec import Struct
+
 from ottla.model import dead_letters
 from ottla.model.erasures import DIGEST_BYTES, Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
@@ -297,6 +299,22 @@ class Eraser:
             if digests:
                 self._unmet -= digests
                 self._met.add(key)
+
+
+class PartitionErasures(Struct, frozen=True):
+    """Some of the erasures that reach a partition, in a form that a child process can be sent."""
+
+    erasures: tuple[Erasure, ...]
+    topic_id: TopicId
+    partition: int
+
+    def __bool__(self) -> bool:
+        """Whether there are any."""
+        return bool(self.erasures)
+
+    def eraser(self) -> Eraser:
+        """Return their filter."""
+        return Eraser(self.erasures, self.topic_id, self.partition)
 
 
 def _split(digests: bytes) -> frozenset[bytes]:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from typing import Final
 
+from ottla.cluster.api.erasure_index import ErasureIndex
 from ottla.model.errors import BrokerNotAvailableError, RequestTimedOutError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import BrokerImage, ClusterImage
@@ -23,6 +25,7 @@ class MetadataCache:
     def __init__(self, image: ClusterImage) -> None:
         self.image = image
         """The latest image that was applied here. Only :meth:`publish` changes it."""
+        self.erasures: Final = ErasureIndex(image.erasures)
         self._listeners: list[ImageListener] = []
         self._waiting: dict[asyncio.Future[ClusterImage], Condition] = {}
 
@@ -48,7 +51,7 @@ class MetadataCache:
             image.metadata_offset,
             self.image.metadata_offset,
         )
-        self.image = image
+        self.image, self.erasures.erasures = image, image.erasures
         for listener in self._listeners:
             listener(image)
         for future, condition in list(self._waiting.items()):

@@ -282,12 +282,7 @@ class DeadLetterWriter:
     def _eraser(self, offset: int) -> Eraser:
         """A dead letter lies beyond the reach of an earlier erasure, so it must copy nothing."""
         key = self._hosted.topic_id, self._hosted.topic_partition.partition
-        erasures = [
-            each
-            for each in self._context.metadata.image.erasures
-            if any(offset < reach.end_offset for _, reach in each.reaches(*key))
-        ]
-        return Eraser(erasures, *key)
+        return self._context.metadata.erasures.to_apply(key, from_offset=offset).eraser()
 
     def _letter(
         self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool

@@ -34,6 +34,7 @@ from ottla.cluster.replicas.archive.claims import CONTROLLER_TIMEOUT_MS, Claims
 from ottla.cluster.replicas.archive.collector import Collector
 from ottla.cluster.replicas.archive.cutting import CHUNK_BYTES, Job, UploadJob, aborted_in
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.process import Uploaded, UploadRunner
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.maintenance import Maintenance
@@ -520,7 +521,9 @@ class Archiver:
             unique=unique,
             wall_ms=self._clock.wall_ms(),
             chunk_bytes=self.sizes.chunk_bytes,
-            erasures=self._objects.erasures.of(partition, from_offset=archive.end_offset),
+            erasures=self._objects.erasures.to_apply(
+                key_of(partition), from_offset=archive.end_offset
+            ),
         )
 
         def uploaded(chunk: ArchiveEntry) -> bool:

@@ -18,12 +18,11 @@ from msgspec import Struct
 
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.model.archive import ArchiveEntry
-from ottla.model.erasures import Erasure
 from ottla.model.errors import CorruptMessageError
-from ottla.model.ids import NO_TIMESTAMP_MS, Offset, TopicId
+from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
-from ottla.record.erasing import Eraser
+from ottla.record.erasing import PartitionErasures
 from ottla.runtime.files import Buffer, FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.objects import ObjectStore
@@ -46,18 +45,6 @@ READ_BYTES: Final = 1 * MIB
 
 PUTS_AT_ONCE: Final = 4
 """One connection to a cloud's store carries less than 100 MB/s."""
-
-
-class PartitionErasures(Struct, frozen=True):
-    """Some of the erasures that reach a partition."""
-
-    erasures: tuple[Erasure, ...]
-    topic_id: TopicId
-    partition: int
-
-    def eraser(self) -> Eraser:
-        """Return their filter."""
-        return Eraser(self.erasures, self.topic_id, self.partition)
 
 
 class UploadJob(Struct, frozen=True, kw_only=True, tag=True):

@@ -21,13 +21,14 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.cluster.api.erasure_index import end_of
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.archiver import RETRY_MAX_MS, ROUND_INTERVAL_MS, Archiver
 from ottla.cluster.replicas.archive.building import ArchiveChange, amended
 from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY, Collector
-from ottla.cluster.replicas.archive.cutting import ErasureJob, PartitionErasures
-from ottla.cluster.replicas.archive.erasure_index import end_of, erasures_in
+from ottla.cluster.replicas.archive.cutting import ErasureJob
 from ottla.cluster.replicas.archive.objects import ArchiveObjects, cannot_read
+from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
@@ -35,6 +36,7 @@ from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
 from ottla.model.wording import named
+from ottla.record.erasing import PartitionErasures
 from ottla.replication.leader import PartitionLeader
 from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.clock import Clock
@@ -163,13 +165,14 @@ class ArchiveErasing:
         scan = self._scans.get(partition)
         if scan and scan.count > archive.erasures_applied and self._is_current(partition, scan):
             return scan
-        if not (pending := self._objects.erasures.after(partition, archive.erasures_applied)):
+        index, key, first = self._metadata.erasures, key_of(partition), archive.erasures_applied
+        if not (pending := index.covering(key, first=first)):
             return None
         return _Scan(
             leader=partition.leader,
             repairs=self._archiver.repairs_of(partition),
             count=pending[-1].number + 1,
-            erasures=erasures_in(partition, pending),
+            erasures=index.to_apply(key, first=first),
         )
 
     async def _step(self, partition: Partition, scan: _Scan) -> None:
@@ -278,7 +281,7 @@ class ArchiveErasing:
             return purge
         if collected >= applied:
             return None
-        pending = self._objects.erasures.after(partition, collected)
+        pending = self._metadata.erasures.covering(key_of(partition), first=collected)
         return _Purge(
             leader=partition.leader,
             repairs=self._archiver.repairs_of(partition),

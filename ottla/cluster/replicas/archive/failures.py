@@ -5,16 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from ottla.cluster.replicas.archive.owner import ArchivedPartition
+from ottla.cluster.api.erasure_index import PartitionKey
+from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
 from ottla.model.archive import ArchiveEntry
-from ottla.model.ids import TopicId
 from ottla.runtime.cache import Cache
 
 FAILURES_PER_PARTITION_MAX: Final = 16
 FAILED_PARTITIONS_MAX: Final = 1_000
 """The latest are kept, in a few megabytes. A forgotten failure returns with the next read."""
-
-_Log = tuple[TopicId, int]
 
 
 class ReadFailure(NamedTuple):
@@ -30,19 +28,19 @@ class ReadFailures:
     """A failure lasts until a later read or check disproves it."""
 
     def __init__(self) -> None:
-        self._by_log: Cache[_Log, list[ReadFailure]] = Cache(FAILED_PARTITIONS_MAX)
+        self._by_log: Cache[PartitionKey, list[ReadFailure]] = Cache(FAILED_PARTITIONS_MAX)
         self._has_store_failures = False
 
     def add(self, partition: ArchivedPartition, failure: ReadFailure) -> None:
         """Remember a failed read."""
-        log = _log_of(partition)
+        log = key_of(partition)
         others = [it for it in self._by_log.peek(log) or () if it.entry.name != failure.entry.name]
         self._by_log.put(log, [*others, failure][-FAILURES_PER_PARTITION_MAX:])
         self._has_store_failures |= not failure.is_of_object
 
     def page_loaded(self, partition: ArchivedPartition, page: ArchiveEntry) -> None:
         """Forget the failure of a page. It may have come from memory, so it proves no more."""
-        if failures := self._by_log.peek(_log_of(partition)):
+        if failures := self._by_log.peek(key_of(partition)):
             failures[:] = [each for each in failures if each.entry.name != page.name]
 
     def chunk_downloaded(self, partition: ArchivedPartition, chunk: ArchiveEntry) -> None:
@@ -51,24 +49,20 @@ class ReadFailures:
             self._has_store_failures = False
             for each_log in self._by_log.values():
                 each_log[:] = [each for each in each_log if each.is_of_object]
-        if failures := self._by_log.peek(_log_of(partition)):
+        if failures := self._by_log.peek(key_of(partition)):
             failures[:] = [each for each in failures if not each.entry.within(chunk.offsets)]
 
     def checked(
         self, partition: ArchivedPartition, offsets: range, found: Sequence[ReadFailure]
     ) -> None:
         """Replace the failures at these offsets with those that a check has found."""
-        if failures := self._by_log.peek(_log_of(partition)):
+        if failures := self._by_log.peek(key_of(partition)):
             failures[:] = [each for each in failures if not each.entry.within(offsets)]
         for failure in found[:FAILURES_PER_PARTITION_MAX]:
             self.add(partition, failure)
 
     def within(self, partition: ArchivedPartition, offsets: range) -> list[ReadFailure]:
         """Return the failures of the objects that have any of these offsets, in their order."""
-        failures = self._by_log.peek(_log_of(partition)) or ()
+        failures = self._by_log.peek(key_of(partition)) or ()
         found = (each for each in failures if each.entry.within(offsets))
         return sorted(found, key=lambda each: each.entry.start_offset)
-
-
-def _log_of(partition: ArchivedPartition) -> _Log:
-    return partition.topic_id, partition.topic_partition.partition

@@ -9,7 +9,7 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.erasing import ArchiveErasing
-from ottla.cluster.replicas.archive.owner import ArchivedPartition
+from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.model.erasures import Erasure, Holding, Place
 from ottla.model.ids import TopicId
@@ -64,7 +64,7 @@ class ArchiveHoldings:
         return [each for each in reversed(first.values()) if each.erasure_id in wanted]
 
     def _after(self, partition: ArchivedPartition, count: int, reason: str) -> Iterator[Holding]:
-        for each in self._objects.erasures.after(partition, count):
+        for each in self._objects.erasures.covering(key_of(partition), first=count):
             yield Holding(
                 erasure_id=each.erasure.erasure_id,
                 place=Place.ARCHIVE,

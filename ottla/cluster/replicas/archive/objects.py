@@ -13,7 +13,6 @@ from itertools import islice
 from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.cluster.replicas.archive.erasure_index import ErasureIndex
 from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
 from ottla.config.archive_settings import ARCHIVE_LOCATION
@@ -51,7 +50,7 @@ class ArchiveObjects:
         self.has_store: Final = store is not None
         self.on_fault: Callable[[ArchivedPartition, ArchiveEntry], None] = lambda _p, _entry: None
         """Called when an object is missing, damaged or denied."""
-        self.erasures: Final = ErasureIndex(metadata)
+        self.erasures: Final = metadata.erasures
         self._store = store
         self._metadata = metadata
         self._pages: ExpiringCache[str, Sequence[ArchiveEntry]] = ExpiringCache(

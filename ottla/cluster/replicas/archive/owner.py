@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from ottla.cluster.api.erasure_index import PartitionKey
 from ottla.model.ids import TopicId, TopicPartition
 
 
@@ -15,3 +16,8 @@ class ArchivedPartition(Protocol):
 
     @property
     def topic_partition(self) -> TopicPartition: ...
+
+
+def key_of(partition: ArchivedPartition) -> PartitionKey:
+    """Return what identifies a partition in a dictionary."""
+    return partition.topic_id, partition.topic_partition.partition

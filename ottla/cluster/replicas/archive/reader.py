@@ -19,6 +19,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, Final, TypeVar
 
+from ottla.cluster.api.erasure_index import PartitionKey
 from ottla.cluster.replicas.archive.cache import (
     RETRY_MS,
     WANTED_MAX,
@@ -29,9 +30,9 @@ from ottla.cluster.replicas.archive.cache import (
     ReadablePartition,
     too_many_downloads,
 )
+from ottla.cluster.replicas.archive.owner import key_of
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
-from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
 from ottla.runtime.cache import ExpiringCache
 from ottla.runtime.clock import Clock
@@ -70,9 +71,9 @@ class ArchiveReader:
         self.objects: Final = cache.objects
         self.failures: Final = cache.failures
         self.cache: Final = cache
-        self._located: dict[tuple[TopicId, int], list[ArchiveEntry]] = {}
+        self._located: dict[PartitionKey, list[ArchiveEntry]] = {}
         self._located_count = 0
-        self._located_in: dict[tuple[TopicId, int], Archive] = {}
+        self._located_in: dict[PartitionKey, Archive] = {}
         """The archive in which the oldest of a partition's located entries were found."""
         self._work: OrderedDict[Hashable, asyncio.Task[Any]] = OrderedDict()
         """Searches and lookups that are running or have just failed, least recently used first."""
@@ -136,10 +137,14 @@ class ArchiveReader:
     def _cached(
         self, partition: ReadablePartition, offset: int, wake: Callable[[], None]
     ) -> Cached | None:
-        log, root = _log_of(partition), _manifest(partition)
+        log, root = key_of(partition), _manifest(partition)
         seen = self._located_in.get(log)
         is_outdated = seen is not None and seen.manifest != root
-        if seen and is_outdated and self.objects.erasures.after(partition, seen.erasures_collected):
+        if (
+            seen
+            and is_outdated
+            and self.objects.erasures.covering(log, first=seen.erasures_collected)
+        ):
             self._forget_located(log)
         if entries := self._located_from(partition, offset):
             try:
@@ -155,7 +160,7 @@ class ArchiveReader:
             search.add_done_callback(lambda _: wake())
         return None
 
-    def _forget_located(self, log: tuple[TopicId, int]) -> None:
+    def _forget_located(self, log: PartitionKey) -> None:
         del self._located_in[log]
         self._located_count -= len(self._located.pop(log))
 
@@ -174,7 +179,7 @@ class ArchiveReader:
 
     def _located_from(self, partition: ReadablePartition, offset: int) -> Sequence[ArchiveEntry]:
         """Return the known chunk at ``offset`` and a few later ones; none if it is not known."""
-        entries = self._located.get(_log_of(partition), ())
+        entries = self._located.get(key_of(partition), ())
         index = bisect_right(entries, offset, key=_END_OFFSET)
         found = entries[index : index + READ_AHEAD_CHUNKS]
         return found if found and found[0].start_offset <= offset else ()
@@ -184,7 +189,7 @@ class ArchiveReader:
         archive, root = partition.archive, _manifest(partition)
         if archive is None or root is None or not root.start_offset <= offset < root.end_offset:
             return None
-        key = _log_of(partition), root.name, offset
+        key = key_of(partition), root.name, offset
 
         async def search() -> None:
             found: list[ArchiveEntry] = []
@@ -196,7 +201,7 @@ class ArchiveReader:
                 while len(found) < LOCATED_AT_ONCE and (entry := await anext(chunks, None)):
                     found.append(entry)
             self._keep(partition, found, root.start_offset)
-            self._located_in.setdefault(_log_of(partition), archive)
+            self._located_in.setdefault(key_of(partition), archive)
             del self._work[key]
 
         return self._shared(key, search)
@@ -209,7 +214,7 @@ class ArchiveReader:
             self._located.clear()
             self._located_in.clear()
             self._located_count = 0
-        entries = self._located.setdefault(_log_of(partition), [])
+        entries = self._located.setdefault(key_of(partition), [])
         first = bisect_right(entries, found[0].start_offset, key=_END_OFFSET)
         last = bisect_right(entries, found[-1].end_offset, key=_END_OFFSET)
         expired = min(first, bisect_right(entries, start_offset, key=_END_OFFSET))
@@ -331,7 +336,7 @@ class ArchiveReader:
             del self._work[key]
             return result
 
-        key = _log_of(partition), entry.name, look_up, arguments
+        key = key_of(partition), entry.name, look_up, arguments
         earlier: tuple[T] | None = self._results.get(key)
         return earlier[0] if earlier else await shield(self._shared(key, ask))
 
@@ -357,10 +362,6 @@ class ArchiveReader:
         task = self._work[key] = asyncio.create_task(work(), name="archive lookup")
         task.add_done_callback(ended)
         return task
-
-
-def _log_of(partition: ReadablePartition) -> tuple[TopicId, int]:
-    return partition.topic_id, partition.topic_partition.partition
 
 
 def _manifest(partition: ReadablePartition) -> ArchiveEntry | None:

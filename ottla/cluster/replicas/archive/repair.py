@@ -13,7 +13,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from ottla.cluster.replicas.archive.building import Replacements, empty_chunk
-from ottla.cluster.replicas.archive.cutting import PartitionErasures
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import matches
 from ottla.model.archive import ArchiveEntry
@@ -29,6 +28,7 @@ from ottla.model.archive_repair import (
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
 from ottla.record.batch import crc_matches
+from ottla.record.erasing import PartitionErasures
 from ottla.runtime.files import Buffer
 from ottla.runtime.scheduler import in_slices, paced
 from ottla.storage.chunks.batches import batches_in
@@ -170,7 +170,7 @@ class Repair:
 
     async def _erased(self, piece: Piece) -> Piece | None:
         """Return a piece without erased records; ``None`` if it is damaged."""
-        if self._erasures is None:
+        if not self._erasures:
             return piece
         eraser, kept = self._erasures.eraser(), bytearray()
         try:

@@ -11,13 +11,13 @@ from concurrent.futures import Executor
 from functools import partial
 from typing import Final
 
+from ottla.cluster.api.erasure_index import end_of
 from ottla.cluster.replicas.archive.archiver import RETRY_MAX_MS, ROUND_INTERVAL_MS, Archiver
-from ottla.cluster.replicas.archive.erasure_index import end_of
 from ottla.cluster.replicas.archive.failures import ReadFailure, ReadFailures
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.local_pieces import local_piece
 from ottla.cluster.replicas.archive.objects import ArchiveObjects, cannot_read
-from ottla.cluster.replicas.archive.owner import ArchivedPartition
+from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
 from ottla.cluster.replicas.archive.repair import Repair
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.cluster.replicas.partitions.partition import Partition
@@ -171,8 +171,10 @@ class Repairer:
             put=lambda name, content: objects.store.put(f"{directory}/{name}", content),
             commit=partial(self._archiver.amend, partition),
             read_replica=partial(local_piece, partition, readers=self._readers),
-            erasures=objects.erasures.of(partition),
-            erasing_before=end_of(objects.erasures.after(partition, archive.erasures_applied)),
+            erasures=objects.erasures.to_apply(key_of(partition)),
+            erasing_before=end_of(
+                objects.erasures.covering(key_of(partition), first=archive.erasures_applied)
+            ),
         )
         await repair.run()
         report.faults += repair.faults

@@ -20,11 +20,10 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, TypeAlias, get_args
-from uuid import UUID
 
 from msgspec import Struct, convert, to_builtins
 
-from ottla.model.erasures import Erasure
+from ottla.record.erasing import PartitionErasures
 from ottla.storage.compaction.rules import (
     CompactedTo,
     CompactionRules,
@@ -60,9 +59,7 @@ class ErasureJob(Struct, frozen=True, kw_only=True, tag=True):
     """One pass of erasures over one log. The other fields are those of a compaction."""
 
     directory: str
-    erasures: tuple[Erasure, ...]
-    topic_id: UUID
-    partition: int
+    erasures: PartitionErasures
     groups: tuple[Group, ...]
     """One segment each."""
     active_offset: int

@@ -32,9 +32,7 @@ from ottla.cluster.replicas.compaction.messages import (
     decode_job,
     encode_report,
 )
-from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
-from ottla.record.erasing import Eraser
 from ottla.runtime.files import FileSystem
 from ottla.runtime.idle_class import enter_idle_class
 from ottla.runtime.posix import PosixFileSystem
@@ -147,7 +145,7 @@ def _compact(job: CompactionJob, compaction: Compaction) -> Iterator[Report]:
 
 
 def _erase(job: ErasureJob, segments: SegmentRewriter) -> Iterator[Report]:
-    eraser = Eraser(job.erasures, TopicId(job.topic_id), job.partition)
+    eraser = job.erasures.eraser()
     end_offset = job.end_offset
     for number, (segment,) in enumerate(job.groups):
         if segment.base_offset != job.active_offset:

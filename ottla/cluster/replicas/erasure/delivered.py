@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.cluster.api.erasure_index import Reach
 from ottla.cluster.replicas.compaction.compactor import Compactor
-from ottla.cluster.replicas.erasure.progress import Reach
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.limits import SCHEDULED_DELIVERY_TIMEOUT_MS
 from ottla.model.topic_names import SCHEDULED_RECORDS

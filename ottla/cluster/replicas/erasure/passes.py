@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing
 from typing import Final, NamedTuple
 
+from ottla.cluster.api.erasure_index import ErasureIndex, Reach
 from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.compaction.messages import (
     DamageFound,
@@ -25,11 +26,17 @@ from ottla.cluster.replicas.compaction.messages import (
 )
 from ottla.cluster.replicas.compaction.space import JobSpace
 from ottla.cluster.replicas.compaction.swaps import LogChangedError
-from ottla.cluster.replicas.erasure.progress import KnownErasures, Reach, is_catching_up, key_of
+from ottla.cluster.replicas.erasure.progress import (
+    is_catching_up,
+    key_of,
+    reached_end,
+    unapplied_in,
+)
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.replacing import replace
+from ottla.record.erasing import PartitionErasures
 from ottla.runtime.logging import Event, emit
 from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.io_errors import storage_error
@@ -61,7 +68,7 @@ class ErasurePasses:
 
     def __init__(
         self,
-        known: KnownErasures,
+        index: ErasureIndex,
         compactor: Compactor,
         *,
         wall_ms: Callable[[], int],
@@ -69,7 +76,7 @@ class ErasurePasses:
         discard_index: Callable[[Partition], Awaitable[None]],
     ) -> None:
         """``discard_index`` returns when the old files are gone; it raises :exc:`OttlaError`."""
-        self._known = known
+        self._index = index
         self._compactions = compactor.compactions
         self._swaps = compactor.swaps
         self._config = compactor.config
@@ -114,12 +121,13 @@ class ErasurePasses:
                 return
 
     def _plan(self, partition: Partition) -> _Plan | None:
-        log, known = partition.log, self._known
+        log, index = partition.log, self._index
         partition.apply_journaled()
-        done, reaches = log.erasure_note.done, known.of(key_of(partition))
-        unapplied = known.unapplied(partition)
-        end_offset = known.reached_end(partition)
-        if not any(known.is_new(reach, done) for reach, _ in unapplied):
+        done, reaches = log.erasure_note.done, index.of(key_of(partition))
+        unapplied = unapplied_in(index, partition)
+        end_offset = reached_end(index, partition)
+        last = index.number_of(done.erasure_id)
+        if not any(reach.number > last for reach, _ in unapplied):
             if any(is_catching_up(partition, each.offsets) for each in reaches):
                 # Otherwise each pass would read the growing segment from its start.
                 end_offset = min(end_offset, log.closed_end_offset)
@@ -159,9 +167,7 @@ class ErasurePasses:
         name, log = partition.topic_partition, partition.log
         job = ErasureJob(
             directory=str(log.directory),
-            erasures=tuple(plan.erasures),
-            topic_id=partition.topic_id,
-            partition=name.partition,
+            erasures=PartitionErasures(tuple(plan.erasures), *key_of(partition)),
             groups=tuple((each,) for each in plan.segments),
             active_offset=plan.active_offset,
             end_offset=plan.done.offset,

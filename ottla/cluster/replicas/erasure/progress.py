@@ -8,94 +8,48 @@ way between them. A replica that is added or truncated later starts again where 
 
 from __future__ import annotations
 
-from collections.abc import KeysView, Sequence
-from typing import NamedTuple
-
+from ottla.cluster.api.erasure_index import ErasureIndex, PartitionKey, Reach
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.model.erasures import Erasure, PartitionReach
-from ottla.model.ids import TopicId
-from ottla.storage.log.erasure_note import ErasedTo
+from ottla.model.erasures import PartitionReach
 from ottla.storage.log.log import PartitionLog
 
-PartitionKey = tuple[TopicId, int]
+
+def reached_end(index: ErasureIndex, partition: Partition) -> int:
+    """Return the offset from which no erasure applies to what a replica has now."""
+    return min(partition.log.log_end_offset, index.end_offset(key_of(partition)))
 
 
-class Reach(NamedTuple):
-    """One erasure in one partition."""
+def unapplied_in(index: ErasureIndex, partition: Partition) -> list[tuple[Reach, range]]:
+    """Return the offsets of the replica's log that must still be searched, for each erasure."""
+    log = partition.log
+    done = log.erasure_note.done
+    last = index.number_of(done.erasure_id)
+    found = []
+    for reach in index.of(key_of(partition)):
+        start, end = reach.offsets.start_offset, _end_in(log, reach.offsets)
+        if reach.number > last:
+            found.append((reach, range(start, end)))
+        elif offsets := range(max(start, done.offset), end):
+            found.append((reach, offsets))
+    return found
 
-    number: int
-    """The erasure's position in the metadata."""
-    erasure: Erasure
-    offsets: PartitionReach
 
-
-class KnownErasures:
-    """The erasures of the metadata, by partition. Erasures are only ever added."""
-
-    def __init__(self) -> None:
-        self.numbers: dict[str, int] = {}
-        self._reaches: dict[PartitionKey, list[Reach]] = {}
-        self._end_offsets: dict[PartitionKey, int] = {}
-
-    def __len__(self) -> int:
-        return len(self.numbers)
-
-    def add(self, erasure: Erasure) -> None:
-        """Take the next erasure."""
-        number = self.numbers[erasure.erasure_id] = len(self.numbers)
-        for topic in erasure.topics:
-            for each in topic.partitions:
-                key = topic.topic_id, each.partition
-                self._reaches.setdefault(key, []).append(Reach(number, erasure, each))
-                self._end_offsets[key] = max(each.end_offset, self._end_offsets.get(key, 0))
-
-    @property
-    def partitions(self) -> KeysView[PartitionKey]:
-        """All that an erasure reaches."""
-        return self._reaches.keys()
-
-    def of(self, key: PartitionKey) -> Sequence[Reach]:
-        """Return the erasures of a partition, oldest first."""
-        return self._reaches.get(key, ())
-
-    def reached_end(self, partition: Partition) -> int:
-        """Return the offset from which no erasure applies to what a replica has now."""
-        return min(partition.log.log_end_offset, self._end_offsets[key_of(partition)])
-
-    def unapplied(self, partition: Partition) -> list[tuple[Reach, range]]:
-        """Return the offsets of the replica's log that must still be searched, for each erasure."""
-        log = partition.log
-        done = log.erasure_note.done
-        last = self.numbers.get(done.erasure_id, -1)
-        found = []
-        for reach in self.of(key_of(partition)):
-            start, end = reach.offsets.start_offset, _end_in(log, reach.offsets)
-            if reach.number > last:
-                found.append((reach, range(start, end)))
-            elif offsets := range(max(start, done.offset), end):
-                found.append((reach, offsets))
-        return found
-
-    def is_new(self, reach: Reach, done: ErasedTo) -> bool:
-        """Return whether an erasure is later than those of a log's note."""
-        return reach.number > self.numbers.get(done.erasure_id, -1)
-
-    def unfinished(self, partition: Partition) -> dict[str, str]:
-        """Return the ids of the erasures that a replica has not finished, with what it awaits."""
-        reaches = self.of(key_of(partition))
-        if partition.is_truncating:
-            return {each.erasure.erasure_id: "it is being truncated" for each in reaches}
-        partition.apply_journaled()
-        found = {
-            each.erasure.erasure_id: reason
-            for each in reaches
-            if (reason := awaited(partition, each.offsets))
-        }
-        for reach, _ in self.unapplied(partition):
-            found.setdefault(reach.erasure.erasure_id, "")
-        if reaches and partition.log.erasure_note.done.is_rewriting:
-            found.setdefault(reaches[-1].erasure.erasure_id, "")
-        return found
+def unfinished_in(index: ErasureIndex, partition: Partition) -> dict[str, str]:
+    """Return the ids of the erasures that a replica has not finished, with what it awaits."""
+    reaches = index.of(key_of(partition))
+    if partition.is_truncating:
+        return {each.erasure.erasure_id: "it is being truncated" for each in reaches}
+    partition.apply_journaled()
+    found = {
+        each.erasure.erasure_id: reason
+        for each in reaches
+        if (reason := awaited(partition, each.offsets))
+    }
+    for reach, _ in unapplied_in(index, partition):
+        found.setdefault(reach.erasure.erasure_id, "")
+    if reaches and partition.log.erasure_note.done.is_rewriting:
+        found.setdefault(reaches[-1].erasure.erasure_id, "")
+    return found
 
 
 def key_of(partition: Partition) -> PartitionKey:

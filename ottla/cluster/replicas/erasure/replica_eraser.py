@@ -16,11 +16,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
+from ottla.cluster.api.erasure_index import ErasureIndex, PartitionKey
 from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.compaction.swaps import LogChangedError
 from ottla.cluster.replicas.erasure.delivered import DeliveredRecords
 from ottla.cluster.replicas.erasure.passes import ErasurePasses, PassFailedError
-from ottla.cluster.replicas.erasure.progress import KnownErasures, PartitionKey
+from ottla.cluster.replicas.erasure.progress import reached_end, unfinished_in
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.model.erasures import Erasure, Holding, Place
@@ -56,6 +57,7 @@ class ReplicaEraser:
         self,
         broker_id: BrokerId,
         hosted: ReplicaManager,
+        index: ErasureIndex,
         compactor: Compactor,
         *,
         sweep: Callable[[], Awaitable[None]],
@@ -66,9 +68,9 @@ class ReplicaEraser:
         """Run in the task of ``compactor``. The callables raise if they leave anything."""
         self._broker_id = broker_id
         self._hosted = hosted
-        self._known = KnownErasures()
+        self._index = index
         self._passes = ErasurePasses(
-            self._known,
+            index,
             compactor,
             wall_ms=clock.wall_ms,
             wait_for_syncs=wait_for_syncs,
@@ -110,7 +112,7 @@ class ReplicaEraser:
         return found + [
             Holding(erasure_id=each.erasure_id, place=Place.JOURNAL, reason=self._sweep_failure)
             for each in erasures
-            if self._known.numbers[each.erasure_id] >= self._swept_count
+            if self._index.number_of(each.erasure_id) >= self._swept_count
         ]
 
     async def cached(self, erasures: Sequence[Erasure]) -> Iterable[Holding]:
@@ -130,7 +132,7 @@ class ReplicaEraser:
 
     async def run_due(self) -> None:
         """Do all that can be done now. Not while a log is being compacted."""
-        if not self._hosted.image.erasures:
+        if not (known := len(self._hosted.image.erasures)):
             return
         now_ms = self._clock.now_ms()
         self._cached_until_ms = {k: v for k, v in self._cached_until_ms.items() if now_ms < v}
@@ -140,6 +142,8 @@ class ReplicaEraser:
                 if name in names and (partition := self._hosted.by_topic_id(*key)) is not None:
                     erased_segments = partition.log.erased_segments
                     await self._apply(key, partition)
+                    for each in self._index.of(key, first=known):  # It may have applied them too.
+                        self._unswept.setdefault((name, each.erasure.erasure_id), "")
                     if partition.log.erased_segments != erased_segments:
                         self._wait_for_caches(name)
             await self._passes.end_round()
@@ -155,7 +159,7 @@ class ReplicaEraser:
         try:
             with suppress(LogChangedError):
                 await self._passes.apply(partition)
-                await self._delivered.apply(partition, self._known.of(key))
+                await self._delivered.apply(partition, self._index.of(key))
         except (PassFailedError, StorageError) as error:
             if isinstance(error, StorageError) and self._swaps.is_hosted(partition):
                 partition.directory.fail(error)
@@ -194,16 +198,18 @@ class ReplicaEraser:
         return found
 
     def _unfinished_in(self, key: PartitionKey, name: TopicPartition) -> dict[str, str]:
-        reaches, partition = self._known.of(key), self._hosted.by_topic_id(*key)
+        reaches, partition = self._index.of(key), self._hosted.by_topic_id(*key)
         if partition is None:
             self._finished.pop(key, None)
             error = self._hosted.offline.get(name)
             reason = "" if error is None else f"it is offline: {error}"
             return {each.erasure.erasure_id: reason for each in reaches}
-        state = partition, len(reaches), partition.log.cuts, self._known.reached_end(partition)
+        state = partition, len(reaches), partition.log.cuts, reached_end(self._index, partition)
         if self._finished.get(key) == state and not partition.is_truncating:
             return {}
-        found = self._delivered.unfinished(partition, reaches) | self._known.unfinished(partition)
+        found = self._delivered.unfinished(partition, reaches) | unfinished_in(
+            self._index, partition
+        )
         if not found:
             self._finished[key] = state
         elif (failure := self._failures.get(key)) is not None:
@@ -211,14 +217,12 @@ class ReplicaEraser:
         return found
 
     async def _follow_metadata(self) -> None:
-        image, known = self._hosted.image, self._known
+        image = self._hosted.image
         if image is self._assigned_in:
             return
-        async for number in paced(range(len(known), len(image.erasures))):
-            if number == len(known):  # Another caller may have been quicker.
-                known.add(image.erasures[number])
+        await self._index.catch_up()
         assigned = {}
-        async for key in paced(list(known.partitions)):
+        async for key in paced(list(self._index.partitions())):
             name = TopicPartition(image.topic_names.get(key[0], ""), key[1])
             found = image.partition(name)
             if found is not None and self._broker_id in found.replicas:

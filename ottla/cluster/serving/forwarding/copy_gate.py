@@ -18,7 +18,7 @@ from msgspec import Struct
 from ottla.cluster.api.erasures import PartitionId
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
-from ottla.model.erasures import REACH_AGE_MAX_MS, erasures_of
+from ottla.model.erasures import REACH_AGE_MAX_MS
 from ottla.model.errors import LeaderNotAvailableError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
 from ottla.runtime.clock import Clock
@@ -80,7 +80,7 @@ class CopyGate:
         if known is None or known.leader_epoch != leader_epoch:
             raise LeaderNotAvailableError(f"the leader of {name} is changing; retry")
         is_held = any(key in each.partitions for each in self._holds.values())
-        if is_held or erasures_of(image.erasures[erasure_count:], *key):
+        if is_held or self._metadata.erasures.of(key, first=erasure_count):
             raise LeaderNotAvailableError(f"an erasure in {name} is starting; retry")
 
     def _end_recorded(self) -> None:

@@ -14,6 +14,7 @@ that the log has its final, committed end (:mod:`ottla.backup.restore_deleted`).
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from typing import Final
@@ -25,7 +26,6 @@ from ottla.cluster.api.services import QuotasService
 from ottla.cluster.coordination.coordinator.shards import CoordinatorShards
 from ottla.cluster.coordination.transactions.shard import HostedTransactions
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
-from ottla.cluster.replicas.archive.erasure_index import ErasureIndex, in_all_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import (
@@ -40,6 +40,7 @@ from ottla.config.topic_settings import RESTORE_INCOMPLETE
 from ottla.controller.snapshot import exported_snapshot
 from ottla.controller.state import MetadataState
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
+from ottla.model.erasures import Erasure
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     CorruptMessageError,
@@ -96,7 +97,6 @@ class BrokerBackupsService:
         self._partitions = partitions
         self._transactions = transactions
         self._metadata = metadata
-        self._erasures = ErasureIndex(metadata)
         self._catch_up = catch_up
         self._state = state
         self._settings_of = settings_of
@@ -193,10 +193,11 @@ class BrokerBackupsService:
         self, partition: Partition, batches: Sequence[RecordBatch]
     ) -> Sequence[RecordBatch]:
         """After a restore or an unclean election, a mirror copies erased offsets again."""
-        found = self._erasures.of(partition, from_offset=batches[0].header.base_offset)
-        if found is None:
+        key = partition.topic_id, partition.topic_partition.partition
+        found = self._metadata.erasures.to_apply(key, from_offset=batches[0].header.base_offset)
+        if not found:
             return batches
-        eraser = replace(found, erasures=tuple(map(in_all_epochs, found.erasures))).eraser()
+        eraser = replace(found, erasures=tuple(map(_in_all_epochs, found.erasures))).eraser()
         return [eraser.apply(batch) async for batch in paced(batches)]
 
     def _append(self, partition: Partition, new: list[RecordBatch], *, is_mirrored: bool) -> None:
@@ -317,3 +318,12 @@ def _check_batches(batches: Sequence[RecordBatch]) -> None:
             f"the batches have {next_offset - first_offset} offsets and {size_bytes} bytes; send "
             f"at most {RESTORED_OFFSETS_PER_REQUEST_MAX} offsets and {BATCH_BYTES_MAX} bytes"
         )
+
+
+def _in_all_epochs(erasure: Erasure) -> Erasure:
+    """Return an erasure for a mirror's copy, whose offsets have the same records in any epoch."""
+    topics = (
+        replace(it, partitions=tuple(replace(p, leader_epoch=sys.maxsize) for p in it.partitions))
+        for it in erasure.topics
+    )
+    return replace(erasure, topics=tuple(topics))

@@ -38,8 +38,8 @@ class _OmitsArchive(Holdings):
 class _ErasesAllKeys(SimulatedCompactions):
     def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
         if isinstance(job, ErasureJob):
-            erasures = tuple(replace(each, key_digests=b"") for each in job.erasures)
-            job = replace(job, erasures=erasures)
+            erasures = tuple(replace(each, key_digests=b"") for each in job.erasures.erasures)
+            job = replace(job, erasures=replace(job.erasures, erasures=erasures))
         return super().run(job, ask)
 
 

@@ -9,7 +9,9 @@ from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinish
 from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
 from ottla.model.erasures import Place
 from ottla.model.ids import Offset
+from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
+from ottla.record.erasing import key_digests
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.storage.log.erasure_note import FILE_NAME
@@ -100,6 +102,19 @@ async def test_erased_records_count_as_cached_until_the_caches_of_subscribers_ex
     assert [each.topic for each in await eraser.cached(world.image.erasures)] == ["web"]
     world.clock.passed_ms += CACHED_MS
     assert not await eraser.cached(world.image.erasures)
+
+
+async def test_records_of_an_erasure_that_arrives_during_a_pass_count_as_cached_too(world):
+    first = await request(world, reach_of(await fill(world)), keys=[ADA])
+    later = replace(first, erasure_id="later", key_digests=key_digests([b"eve"], first.salt))
+    image, compactions = replace(world.image, erasures=(first, later)), CompactionsHere(world.disk)
+    compactions.between = lambda _: world.metadata.publish(image)
+    eraser = eraser_of(world, compactions)
+
+    await eraser.run_due()
+
+    assert files_with(world.disk, b"eve") == []
+    assert [each.topic for each in await eraser.cached([later])] == ["web"]
 
 
 async def test_record_written_after_the_request_stays(world):

@@ -1,0 +1,96 @@
+"""Finds the erasures of a partition without reading all that the cluster has ever had."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable, KeysView, Sequence
+from typing import NamedTuple
+
+from ottla.model.erasures import Erasure, PartitionReach
+from ottla.model.ids import TopicId
+from ottla.record.erasing import PartitionErasures
+from ottla.runtime.scheduler import paced
+
+PartitionKey = tuple[TopicId, int]
+"""Identifies a partition, even if its topic is created again."""
+
+
+class Reach(NamedTuple):
+    """One erasure in one partition."""
+
+    number: int
+    """How many erasures the cluster had before it."""
+    erasure: Erasure
+    offsets: PartitionReach
+
+
+def end_of(reaches: Iterable[Reach]) -> int:
+    """Return the offset from which none of them erases a record."""
+    return max((each.offsets.end_offset for each in reaches), default=0)
+
+
+class ErasureIndex:
+    """The erasures of the latest image, by partition. Each method first adds the new ones."""
+
+    def __init__(self, erasures: Sequence[Erasure]) -> None:
+        self.erasures = erasures
+        """Replace it with those of each new image. Erasures are only ever appended."""
+        self._count = 0
+        self._numbers: dict[str, int] = {}
+        self._reaches: dict[PartitionKey, list[Reach]] = {}
+        self._end_offsets: dict[PartitionKey, int] = {}
+
+    async def catch_up(self) -> None:
+        """Add the new erasures in slices, so that no other method has many to add."""
+        async for number in paced(range(self._count, len(self.erasures))):
+            self._add_before(number + 1)
+
+    def number_of(self, erasure_id: str) -> int:
+        """Return how many erasures the cluster had before one; -1 if it is unknown."""
+        self._add_before(len(self.erasures))
+        return self._numbers.get(erasure_id, -1)
+
+    def partitions(self) -> KeysView[PartitionKey]:
+        """Return all that an erasure reaches."""
+        self._add_before(len(self.erasures))
+        return self._reaches.keys()
+
+    def end_offset(self, key: PartitionKey) -> int:
+        """Return the offset from which no erasure applies to a partition."""
+        self._add_before(len(self.erasures))
+        return self._end_offsets.get(key, 0)
+
+    def of(self, key: PartitionKey, *, first: int = 0) -> Sequence[Reach]:
+        """Return the erasures of a partition from number ``first`` on, oldest first."""
+        self._add_before(len(self.erasures))
+        reaches = self._reaches.get(key, [])
+        if not first:
+            return reaches
+        return reaches[bisect_left(reaches, first, key=lambda each: each.number) :]
+
+    def covering(self, key: PartitionKey, *, first: int = 0, from_offset: int = 0) -> list[Reach]:
+        """Like :meth:`of`, but only those that cover some offset from ``from_offset`` on."""
+        return [
+            each
+            for each in self.of(key, first=first)
+            if max(from_offset, each.offsets.start_offset) < each.offsets.end_offset
+        ]
+
+    def to_apply(
+        self, key: PartitionKey, *, first: int = 0, from_offset: int = 0
+    ) -> PartitionErasures:
+        """Return the result of :meth:`covering` in the form that filters batches."""
+        reaches = self.covering(key, first=first, from_offset=from_offset)
+        by_number = {each.number: each.erasure for each in reaches}
+        return PartitionErasures(tuple(by_number.values()), *key)
+
+    def _add_before(self, count: int) -> None:
+        while (number := self._count) < count:
+            erasure = self.erasures[number]
+            self._numbers[erasure.erasure_id] = number
+            for topic in erasure.topics:
+                for each in topic.partitions:
+                    key = topic.topic_id, each.partition
+                    self._reaches.setdefault(key, []).append(Reach(number, erasure, each))
+                    self._end_offsets[key] = max(each.end_offset, self._end_offsets.get(key, 0))
+            self._count += 1
