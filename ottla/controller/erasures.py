@@ -19,11 +19,11 @@ from ottla.controller.requests import RecordErasure
 from ottla.controller.state import MetadataState
 from ottla.controller.topic_rules import ElectionRules
 from ottla.model import dead_letters
+from ottla.model.erasure_requests import KEYS_PER_ERASURE_MAX
 from ottla.model.erasures import (
     DIGEST_BYTES,
     ERASURE_BYTES_MAX,
     ERASURES_MAX,
-    KEYS_PER_ERASURE_MAX,
     PARTITIONS_PER_ERASURE_MAX,
     REACH_AGE_MAX_MS,
     SALT_BYTES,

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import Final
 from uuid import UUID
 
-from ottla.model.erasures import KEYS_PER_ERASURE_MAX
 from ottla.model.errors import InvalidRequestError
+
+KEYS_PER_ERASURE_MAX: Final = 50_000
+"""Their digests must fit into one entry of the metadata log."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from ottla.model.ids import BrokerId, MetadataOffset, TopicId
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.ids import TopicId
 
 DIGEST_BYTES: Final = 12
 SALT_BYTES: Final = 16
 
-KEYS_PER_ERASURE_MAX: Final = 50_000
 PARTITIONS_PER_ERASURE_MAX: Final = 20_000
-"""With these two limits, an erasure fits into one entry of the metadata log."""
+"""With this limit and that of its keys, an erasure fits into one entry of the metadata log."""
 
 ERASURES_MAX: Final = 100_000
 """The erasures that a cluster keeps: 25 a day for ten years."""
@@ -116,33 +116,14 @@ class Erasure:
         ]
 
 
-class Place(Enum):
-    """Where a broker stores records."""
-
-    REPLICA = 0
-    JOURNAL = 1
-    KEPT_DIRECTORY = 2
-    """A replica that was kept after damage, or whose files are about to be deleted."""
-    ARCHIVE = 3
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holding:
     """A place that may still have records of an erasure."""
 
     erasure_id: str
-    place: Place
+    place: HolderKind
     topic: str = ""
     partition: int = -1
     """With ``topic``, the partition; -1 for a place that all partitions share."""
     reason: str = ""
     """What the erasure waits for there, if it is not just its turn."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BrokerHoldings:
-    """What one broker may still have of the erasures that it was asked about."""
-
-    broker_id: BrokerId
-    metadata_offset: MetadataOffset
-    holdings: tuple[Holding, ...] = ()

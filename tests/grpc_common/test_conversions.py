@@ -20,7 +20,7 @@ from ottla.grpc_common.mapping import conversion_of
 from ottla.model import administration, erasure_requests, moves
 from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
-from ottla.model.erasures import PartitionReach
+from ottla.model.erasures import Holding, PartitionReach
 from ottla.model.image import QuotaEntity
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.server_plan import ServerPlan
@@ -31,9 +31,9 @@ from ottla.v1 import (
     cluster_pb2,
     configs_pb2,
     controller_pb2,
+    erasure_peers_pb2,
     erasures_pb2,
     groups_pb2,
-    log_ends_pb2,
     topics_pb2,
     transactions_pb2,
     types_pb2,
@@ -55,8 +55,9 @@ MESSAGES_OF_VALUES = {
     administration.QuorumDescription: cluster_pb2.DescribeQuorumResponse,
     administration.QuorumNode: cluster_pb2.DescribeQuorumResponse.Node,
     administration.RecentChange: cluster_pb2.ListRecentChangesResponse.Change,
-    PartitionId: log_ends_pb2.GetLogEndsResponse.End,
-    PartitionReach: log_ends_pb2.GetLogEndsResponse.End,
+    Holding: erasure_peers_pb2.ListHoldingsResponse.Holding,
+    PartitionId: erasure_peers_pb2.GetLogEndsResponse.End,
+    PartitionReach: erasure_peers_pb2.GetLogEndsResponse.End,
     erasure_requests.ErasurePage: erasures_pb2.DescribeErasuresResponse,
     erasure_requests.ErasureRequest: erasures_pb2.EraseRequest,
     groups.GroupDescription: groups_pb2.DescribeGroupResponse,

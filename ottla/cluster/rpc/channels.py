@@ -16,7 +16,7 @@ import asyncio
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final, TypeAlias, cast
+from typing import Final, TypeAlias, TypeVar, cast
 
 import grpc
 
@@ -76,6 +76,7 @@ _OPTIONS: Final = [
     ("grpc.enable_http_proxy", 0),
 ]
 
+Response = TypeVar("Response")
 
 LookUp: TypeAlias = Callable[[Address], Awaitable[frozenset[str]]]
 """Returns the addresses of a name, as numbers; :exc:`OSError`: there is no such name now."""
@@ -190,6 +191,22 @@ class BrokerChannels:
                 self._left.remove(channel)
                 await channel.close(None)
         return newest
+
+    async def ask(
+        self,
+        address: Address,
+        method_of: Callable[[grpc.aio.Channel], Callable[..., Awaitable[Response]]],
+        request: object,
+        *,
+        timeout_ms: int,
+    ) -> Response | None:
+        """Make one unary call; return ``None`` if it fails or has no response in time."""
+        timeout_s = timeout_ms / 1000
+        try:
+            async with asyncio.timeout(timeout_s):  # includes resolving the name
+                return await method_of(await self.current(address))(request, timeout=timeout_s)
+        except (grpc.aio.AioRpcError, TimeoutError):
+            return None
 
     async def ready(self, address: Address) -> grpc.aio.Channel:
         """Return a connected channel, however long that takes; certificates may change by then."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final
 
@@ -36,12 +35,13 @@ async def measure_disk(
     request = pb.MeasureDiskRequest(broker_id=caller)
     for topic, partition in partitions or ():
         request.partitions.add(topic=topic, partition=partition)
-    timeout_s = MEASURE_TIMEOUT_MS / 1000
-    try:
-        async with asyncio.timeout(timeout_s):  # includes resolving the name
-            stub = pb_grpc.DisksStub(await channels.current(address))
-            response = await stub.MeasureDisk(request, timeout=timeout_s)
-    except (grpc.aio.AioRpcError, TimeoutError):
+    response = await channels.ask(
+        address,
+        lambda it: pb_grpc.DisksStub(it).MeasureDisk,
+        request,
+        timeout_ms=MEASURE_TIMEOUT_MS,
+    )
+    if response is None:
         return None
     return DiskUsage(
         usable_bytes=response.usable_bytes,

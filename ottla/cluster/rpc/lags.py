@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 from uuid import UUID
@@ -37,12 +36,13 @@ async def measure_remotely(
         request.positions.add(
             topic_id=topic_id.bytes, partition=partition, offset=offset, log_epoch=log_epoch
         )
-    timeout_s = LAG_ANSWER_TIMEOUT_MS / 1000
-    try:
-        async with asyncio.timeout(timeout_s):  # includes resolving the name
-            stub = pb_grpc.LagsStub(await channels.current(address))
-            response = await stub.MeasureLags(request, timeout=timeout_s)
-    except (grpc.aio.AioRpcError, TimeoutError):
+    response = await channels.ask(
+        address,
+        lambda it: pb_grpc.LagsStub(it).MeasureLags,
+        request,
+        timeout_ms=LAG_ANSWER_TIMEOUT_MS,
+    )
+    if response is None:
         return {}
     return {
         position: Lag(

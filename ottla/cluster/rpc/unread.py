@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Final
 
@@ -30,12 +29,13 @@ async def find_unread_remotely(
 ) -> Unread:
     """Return what another broker knows; no shards if it does not respond in time."""
     request = pb.FindUnreadRequest(broker_id=asker, topics=topics)
-    timeout_s = UNREAD_TIMEOUT_MS / 1000
-    try:
-        async with asyncio.timeout(timeout_s):  # includes resolving the name
-            stub = pb_grpc.UnreadRecordsStub(await channels.current(address))
-            response = await stub.FindUnread(request, timeout=timeout_s)
-    except (grpc.aio.AioRpcError, TimeoutError):
+    response = await channels.ask(
+        address,
+        lambda it: pb_grpc.UnreadRecordsStub(it).FindUnread,
+        request,
+        timeout_ms=UNREAD_TIMEOUT_MS,
+    )
+    if response is None:
         return Unread()
     offsets = {TopicPartition(one.topic, one.partition): one.offset for one in response.positions}
     return Unread(list(response.shards), offsets)

@@ -11,7 +11,8 @@ from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.erasing import ArchiveErasing
 from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.model.erasures import Erasure, Holding, Place
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.erasures import Erasure, Holding
 from ottla.model.ids import TopicId
 from ottla.runtime.objects import StoreError
 from ottla.runtime.scheduler import paced
@@ -55,7 +56,7 @@ class ArchiveHoldings:
             found += self._after(cached.chunk.partition, cached.erasures_collected, _CACHED)
         if self._cache.has_old_files:
             found += (
-                Holding(erasure_id=each.erasure_id, place=Place.ARCHIVE, reason=_CACHED)
+                Holding(erasure_id=each.erasure_id, place=HolderKind.ARCHIVE, reason=_CACHED)
                 for each in erasures
             )
         found += await self._of_deleted_topics(erasures)
@@ -67,7 +68,7 @@ class ArchiveHoldings:
         for each in self._objects.erasures.covering(key_of(partition), first=count):
             yield Holding(
                 erasure_id=each.erasure.erasure_id,
-                place=Place.ARCHIVE,
+                place=HolderKind.ARCHIVE,
                 topic=partition.topic_partition.topic,
                 partition=partition.topic_partition.partition,
                 reason=reason,
@@ -94,7 +95,10 @@ class ArchiveHoldings:
             )
         return [
             Holding(
-                erasure_id=erasure.erasure_id, place=Place.ARCHIVE, topic=topic.name, reason=reason
+                erasure_id=erasure.erasure_id,
+                place=HolderKind.ARCHIVE,
+                topic=topic.name,
+                reason=reason,
             )
             for erasure, topic in deleted
             if topic.topic_id in stored

@@ -24,7 +24,8 @@ from ottla.cluster.replicas.erasure.passes import ErasurePasses, PassFailedError
 from ottla.cluster.replicas.erasure.progress import reached_end, unfinished_in
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.model.erasures import Erasure, Holding, Place
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.erasures import Erasure, Holding
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -101,7 +102,7 @@ class ReplicaEraser:
         found = [
             Holding(
                 erasure_id=erasure_id,
-                place=Place.REPLICA,
+                place=HolderKind.REPLICA,
                 topic=name.topic,
                 partition=name.partition,
                 reason=unfinished.get((name, erasure_id), self._sweep_failure),
@@ -110,7 +111,9 @@ class ReplicaEraser:
             if erasure_id in ids
         ]
         return found + [
-            Holding(erasure_id=each.erasure_id, place=Place.JOURNAL, reason=self._sweep_failure)
+            Holding(
+                erasure_id=each.erasure_id, place=HolderKind.JOURNAL, reason=self._sweep_failure
+            )
             for each in erasures
             if self._index.number_of(each.erasure_id) >= self._swept_count
         ]
@@ -121,7 +124,7 @@ class ReplicaEraser:
         return [
             Holding(
                 erasure_id=erasure_id,
-                place=Place.REPLICA,
+                place=HolderKind.REPLICA,
                 topic=name.topic,
                 partition=name.partition,
                 reason="its records stay cached for a few seconds",

@@ -12,7 +12,8 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.model.erasures import Erasure, Holding, Place
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.erasures import Erasure, Holding
 from ottla.storage.directory.kept_directories import KeptDirectories
 
 LOOK_INTERVAL_MS: Final = 1_000
@@ -55,7 +56,7 @@ class KeptEraser:
         return [
             Holding(
                 erasure_id=erasure.erasure_id,
-                place=Place.KEPT_DIRECTORY,
+                place=HolderKind.KEPT_DIRECTORY,
                 topic=unerased.partition.topic,
                 partition=unerased.partition.partition,
                 reason=f"{unerased.path} cannot be rewritten: {failure}" if failure else "",

@@ -6,7 +6,7 @@ Keys go no further than this module: the controller and the log get digests and 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from concurrent.futures import Executor
 from hashlib import blake2b
 from typing import Final
@@ -23,7 +23,7 @@ from ottla.controller.erasures import reached_partition_count
 from ottla.controller.requests import RecordErasure
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
-from ottla.model.erasures import SALT_BYTES, BrokerHoldings, Erasure
+from ottla.model.erasures import SALT_BYTES, Erasure, Holding
 from ottla.model.errors import InvalidRequestError, ResourceNotFoundError
 from ottla.model.image import BrokerImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
@@ -154,10 +154,10 @@ class BrokerErasuresService:
     def _may_describe(self, resource: Resource) -> bool:
         return Operation.DESCRIBE in self._access.operations(resource)
 
-    async def _holdings(self, broker: BrokerImage, page: list[Erasure]) -> BrokerHoldings | None:
+    async def _holdings(self, broker: BrokerImage, page: list[Erasure]) -> Sequence[Holding] | None:
         if broker.fenced:
             return None
-        return await self._ask_holdings(broker.broker_id, [each.erasure_id for each in page])
+        return await self._ask_holdings(broker, [each.erasure_id for each in page])
 
 
 def _first_page(erasures: Iterable[Erasure]) -> tuple[list[Erasure], bool]:

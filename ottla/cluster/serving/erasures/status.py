@@ -8,7 +8,7 @@ from typing import Final
 
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.erasure_requests import ErasedTopic, ErasureStatus, Holder, HolderKind, OffsetRange
-from ottla.model.erasures import BrokerHoldings, Erasure, Holding, Place, ReachKind, TopicReach
+from ottla.model.erasures import Erasure, Holding, ReachKind, TopicReach
 from ottla.model.ids import BrokerId
 from ottla.runtime.scheduler import paced
 
@@ -25,14 +25,14 @@ def named_topics(erasure: Erasure) -> list[TopicReach]:
 
 async def statuses_of(
     erasures: Sequence[Erasure],
-    responses: Mapping[BrokerId, BrokerHoldings | None],
+    responses: Mapping[BrokerId, Sequence[Holding] | None],
     may_describe: MayDescribe,
 ) -> tuple[ErasureStatus, ...]:
     """Return the statuses; a broker without a response may hold the records of all erasures."""
     holders: defaultdict[str, list[Holder]] = defaultdict(list)
     for broker_id, response in responses.items():
         held: defaultdict[str, list[Holding]] = defaultdict(list)
-        async for holding in paced(response.holdings if response else ()):
+        async for holding in paced(response or ()):
             held[holding.erasure_id].append(holding)
         async for erasure in paced(erasures):
             found = holders[erasure.erasure_id]
@@ -48,15 +48,14 @@ async def statuses_of(
 
 def _rank(holding: Holding) -> tuple[bool, bool]:
     """The archive is slow anyway, and a place with a reason may need the operator."""
-    return holding.place is Place.ARCHIVE, not holding.reason
+    return holding.place is HolderKind.ARCHIVE, not holding.reason
 
 
 def _holder(broker_id: BrokerId, holding: Holding, may_describe: MayDescribe) -> Holder:
-    kind = HolderKind[holding.place.name]
     if holding.topic and not may_describe(Resource(ResourceType.TOPIC, holding.topic)):
-        return Holder(kind=kind, broker_id=broker_id)
+        return Holder(kind=holding.place, broker_id=broker_id)
     return Holder(
-        kind=kind,
+        kind=holding.place,
         broker_id=broker_id,
         topic=holding.topic,
         partition=holding.partition,

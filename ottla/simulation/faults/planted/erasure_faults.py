@@ -11,7 +11,8 @@ from ottla.broker.wiring import BrokerParts
 from ottla.cluster.api.holdings import Holdings
 from ottla.cluster.replicas.compaction.messages import ErasureJob, Job, Report
 from ottla.cluster.replicas.rounds.journal_checkpoints import JournalCheckpoints
-from ottla.model.erasures import BrokerHoldings, Erasure, Place
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.erasures import Erasure, Holding
 from ottla.model.replacing import replace
 from ottla.simulation.faults.planted.fault import PlantedFault
 from ottla.simulation.machines.compactions import SimulatedCompactions
@@ -29,10 +30,9 @@ class _NeverScrubs(JournalCheckpoints):
 
 
 class _OmitsArchive(Holdings):
-    async def of(self, erasure_ids: Sequence[str] = ()) -> BrokerHoldings:
+    async def of(self, erasure_ids: Sequence[str]) -> Sequence[Holding]:
         found = await super().of(erasure_ids)
-        others = tuple(each for each in found.holdings if each.place is not Place.ARCHIVE)
-        return replace(found, holdings=others)
+        return [each for each in found if each.place is not HolderKind.ARCHIVE]
 
 
 class _ErasesAllKeys(SimulatedCompactions):
@@ -57,7 +57,7 @@ def _never_scrub(parts: BrokerParts) -> None:
 
 
 def _omit_archive(parts: BrokerParts) -> None:
-    parts.holdings.__class__ = _OmitsArchive
+    parts.erasures.holdings.__class__ = _OmitsArchive
 
 
 def _erase_all_keys(parts: BrokerParts) -> None:

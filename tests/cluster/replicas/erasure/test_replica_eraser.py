@@ -7,7 +7,7 @@ import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished
 from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
-from ottla.model.erasures import Place
+from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
@@ -90,7 +90,10 @@ async def test_erased_key_leaves_all_files_and_other_records_keep_their_offsets(
 async def test_replica_and_journal_are_held_until_the_erasure_has_run(world):
     await request(world, reach_of(await fill(world)), keys=[ADA])
 
-    assert await held(eraser_of(world), world) == {(Place.REPLICA, ""), (Place.JOURNAL, "")}
+    assert await held(eraser_of(world), world) == {
+        (HolderKind.REPLICA, ""),
+        (HolderKind.JOURNAL, ""),
+    }
 
 
 async def test_erased_records_count_as_cached_until_the_caches_of_subscribers_expire(world):
@@ -159,7 +162,7 @@ async def test_damaged_note_makes_the_replica_search_again():
 
     async with running(world.disk) as world:
         await until(lambda: world.partition().high_watermark == 6)
-        assert (Place.REPLICA, "") in await held(eraser_of(world), world)
+        assert (HolderKind.REPLICA, "") in await held(eraser_of(world), world)
 
 
 async def test_deleted_segments_and_topics_do_not_wait_for_their_delay(world):
@@ -232,7 +235,7 @@ async def test_failed_pass_reports_its_reason_and_is_retried(world):
     world.clock.passed_ms += ERASURE_RETRY_MS
     await eraser.run_due()
 
-    assert (place, "space" in reason) == (Place.REPLICA, True)
+    assert (place, "space" in reason) == (HolderKind.REPLICA, True)
     assert (await held(eraser, world), files_with(world.disk)) == (set(), [])
 
 
@@ -281,7 +284,7 @@ async def test_lagging_follower_holds_until_it_has_erased_what_it_copies_later(p
     eraser = eraser_of(pair.two)
 
     await eraser.run_due()
-    assert await held(eraser, pair.two) == {(Place.REPLICA, "it is catching up")}
+    assert await held(eraser, pair.two) == {(HolderKind.REPLICA, "it is catching up")}
     pair.two.connected.set()
     await pair.copied()
     await eraser.run_due()
@@ -299,7 +302,7 @@ async def test_leader_holds_until_its_followers_have_the_reach(pair):
     await eraser.run_due()
 
     reason = "its last records are not committed"
-    assert await held(eraser, pair.one) == {(Place.REPLICA, reason)}
+    assert await held(eraser, pair.one) == {(HolderKind.REPLICA, reason)}
 
 
 async def test_record_that_takes_a_truncated_offset_of_the_reach_stays(pair):
@@ -333,7 +336,7 @@ async def test_records_that_return_after_a_truncation_are_erased_again(world, me
     await world.rounds.logs.release([log])
     getattr(log, method)(Offset(4), now_ms=START_MS).remove()
     log.append_replicated([RecordBatch.at(bytes(original))], now_ms=START_MS)
-    assert await held(eraser, world) == {(Place.REPLICA, "")}
+    assert await held(eraser, world) == {(HolderKind.REPLICA, "")}
     await eraser.run_due()
 
     assert files_with(world.disk) == []

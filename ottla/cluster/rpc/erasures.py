@@ -1,31 +1,34 @@
-"""``ottla.v1.LogEnds``, both ends: the broker that starts an erasure asks the leaders."""
+"""``ottla.v1.ErasurePeers``, both ends: how far an erasure reaches, and what still holds it."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 import grpc
 
 from ottla.cluster.api.erasures import LogEnds, PartitionId
+from ottla.cluster.api.holdings import Holdings
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.config.addresses import Address
 from ottla.grpc_common.errors import abort
-from ottla.grpc_common.mapping import value_of
-from ottla.model.erasures import PartitionReach
+from ottla.grpc_common.mapping import message_of, value_of
+from ottla.model.erasures import Holding, PartitionReach
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId
 from ottla.runtime.scheduler import paced
 from ottla.security.identity import check_broker
-from ottla.v1 import log_ends_pb2 as pb
-from ottla.v1 import log_ends_pb2_grpc as pb_grpc
+from ottla.v1 import erasure_peers_pb2 as pb
+from ottla.v1 import erasure_peers_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
-RESPONSE_TIMEOUT_MS: Final = 3_000
+LOG_ENDS_TIMEOUT_MS: Final = 3_000
 """A leader that hangs for longer is about to be replaced."""
+
+HOLDINGS_TIMEOUT_MS: Final = 5_000
+"""A broker that takes longer counts as one that still has the records."""
 
 
 async def get_log_ends(
@@ -40,12 +43,13 @@ async def get_log_ends(
     request = pb.GetLogEndsRequest(broker_id=caller, erasure_id=erasure_id)
     async for topic_id, partition in paced(partitions):
         request.partitions.add(topic_id=topic_id.bytes, partition=partition)
-    timeout_s = RESPONSE_TIMEOUT_MS / 1000
-    try:
-        async with asyncio.timeout(timeout_s):  # includes resolving the name
-            stub = pb_grpc.LogEndsStub(await channels.current(address))
-            response = await stub.GetLogEnds(request, timeout=timeout_s)
-    except (grpc.aio.AioRpcError, TimeoutError):
+    response = await channels.ask(
+        address,
+        lambda it: pb_grpc.ErasurePeersStub(it).GetLogEnds,
+        request,
+        timeout_ms=LOG_ENDS_TIMEOUT_MS,
+    )
+    if response is None:
         return {}
     return {
         value_of(PartitionId, end): value_of(PartitionReach, end, start_offset=0)
@@ -53,17 +57,43 @@ async def get_log_ends(
     }
 
 
-class LogEndsServicer(pb_grpc.LogEndsServicer):
+async def list_holdings(
+    channels: BrokerChannels,
+    address: Address,
+    erasure_ids: Sequence[str],
+    *,
+    caller: BrokerId,
+    called: BrokerId,
+) -> Sequence[Holding] | None:
+    """Return the holdings of broker ``called``; ``None`` if it does not respond in time."""
+    request = pb.ListHoldingsRequest(broker_id=caller, erasure_ids=erasure_ids)
+    response = await channels.ask(
+        address,
+        lambda it: pb_grpc.ErasurePeersStub(it).ListHoldings,
+        request,
+        timeout_ms=HOLDINGS_TIMEOUT_MS,
+    )
+    if response is None or response.broker_id != called:
+        return None
+    return [value_of(Holding, each) async for each in paced(response.holdings)]
+
+
+class ErasurePeersServicer(pb_grpc.ErasurePeersServicer):
     """Serves other brokers."""
 
     def __init__(
-        self, led_here: Callable[[str, Sequence[PartitionId]], Awaitable[LogEnds]]
+        self,
+        broker_id: BrokerId,
+        led_here: Callable[[str, Sequence[PartitionId]], Awaitable[LogEnds]],
+        holdings: Holdings,
     ) -> None:
+        self._broker_id = broker_id
+        self._holdings = holdings
         self._led_here = led_here
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Have ``server`` serve it."""
-        pb_grpc.add_LogEndsServicer_to_server(self, server)
+        pb_grpc.add_ErasurePeersServicer_to_server(self, server)
 
     async def GetLogEnds(
         self, request: pb.GetLogEndsRequest, context: Context
@@ -85,3 +115,14 @@ class LogEndsServicer(pb_grpc.LogEndsServicer):
                 end_offset=end.end_offset,
             )
         return response
+
+    async def ListHoldings(
+        self, request: pb.ListHoldingsRequest, context: Context
+    ) -> pb.ListHoldingsResponse:
+        try:
+            check_broker(context.auth_context(), BrokerId(request.broker_id))
+            found = await self._holdings.of(request.erasure_ids)
+        except OttlaError as error:
+            await abort(context, error)
+        holdings = [message_of(pb.ListHoldingsResponse.Holding, it) async for it in paced(found)]
+        return pb.ListHoldingsResponse(broker_id=self._broker_id, holdings=holdings)

@@ -39,3 +39,32 @@ class GetLogEndsResponse(_message.Message):
     ENDS_FIELD_NUMBER: _ClassVar[int]
     ends: _containers.RepeatedCompositeFieldContainer[GetLogEndsResponse.End]
     def __init__(self, ends: _Optional[_Iterable[_Union[GetLogEndsResponse.End, _Mapping]]] = ...) -> None: ...
+
+class ListHoldingsRequest(_message.Message):
+    __slots__ = ("broker_id", "erasure_ids")
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_IDS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    erasure_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, broker_id: _Optional[int] = ..., erasure_ids: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListHoldingsResponse(_message.Message):
+    __slots__ = ("broker_id", "holdings")
+    class Holding(_message.Message):
+        __slots__ = ("erasure_id", "place", "topic", "partition", "reason")
+        ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+        PLACE_FIELD_NUMBER: _ClassVar[int]
+        TOPIC_FIELD_NUMBER: _ClassVar[int]
+        PARTITION_FIELD_NUMBER: _ClassVar[int]
+        REASON_FIELD_NUMBER: _ClassVar[int]
+        erasure_id: str
+        place: int
+        topic: str
+        partition: int
+        reason: str
+        def __init__(self, erasure_id: _Optional[str] = ..., place: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    BROKER_ID_FIELD_NUMBER: _ClassVar[int]
+    HOLDINGS_FIELD_NUMBER: _ClassVar[int]
+    broker_id: int
+    holdings: _containers.RepeatedCompositeFieldContainer[ListHoldingsResponse.Holding]
+    def __init__(self, broker_id: _Optional[int] = ..., holdings: _Optional[_Iterable[_Union[ListHoldingsResponse.Holding, _Mapping]]] = ...) -> None: ...
