@@ -45,10 +45,21 @@ async def test_removed_user_takes_its_allow_rules_along(broker):
     await broker.admin.set_password("bob", "x")
     await broker.set_rules(ALLOWS, DENIES, rule("read topic"))
 
-    said = (await run(broker, user, "remove bob")).stdout
+    said = (await run(broker, user, "remove bob --yes")).stdout
 
     assert set(await broker.admin.list_acls()) == {DENIES, rule("read topic")}
     assert f"removed: {ALLOWS}" in said
+
+
+async def test_command_removes_no_user_and_no_rule_without_confirmation(broker):
+    await broker.admin.set_password("bob", "x")
+    await broker.set_rules(ALLOWS)
+
+    said = (await run(broker, user, "remove bob")).stderr
+
+    assert "permanently deletes its password, and 1 rule" in said
+    assert "bob" in await broker.admin.list_users()
+    assert await broker.admin.list_acls() == [ALLOWS]
 
 
 async def test_rule_is_kept_where_its_removal_would_open_the_topic_to_everybody():

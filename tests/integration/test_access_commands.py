@@ -83,7 +83,7 @@ def test_life_of_a_user(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
         assert producer.send("diary", b"x").result().offset == 0
 
     assert "ann" in shell.text("user", "list")
-    shell.text("user", "remove", "ann")
+    shell.text("user", "remove", "ann", "--yes")
     assert "ann" not in shell.text("user", "list")
 
 

@@ -157,7 +157,7 @@ def test_forced_promotion_without_the_source_keeps_what_was_copied(copy, kafka):
     kafka.nodes[0].kill()
     try:
         copy.terminal.run(on_page("mirror promote"), status=1)
-        copy.terminal.run(on_page("--force"))
+        copy.terminal.run(f"{on_page('--force')} --yes")
     finally:
         restart(kafka)
     assert copy.new.write(copy.topic, ["after the fail-over"]) == [20]

@@ -148,7 +148,9 @@ async def test_commands_show_the_blockers_and_what_force_loses(move, old, capfd)
 
     lost = ("--from", "kafka://" + move.new.address)  # a port that does not speak Kafka's protocol
     assert "add --force" in await ottla("promote", "web", *lost, status=1)
-    assert "promoted web\nlost: web: every" in await ottla("promote", "--all", "--force", *lost)
+    forced = ("promote", "--all", "--force", *lost)
+    assert "add --yes" in await ottla(*forced, status=1)
+    assert "promoted web\nlost: web: every" in await ottla(*forced, "--yes")
     assert "has been promoted" in await ottla("promote", "web")
     assert "has no topic we.*" in await ottla("promote", "we.*", status=1)
 

@@ -246,9 +246,10 @@ def list_users(*, as_json: bool, connection: Connection) -> None:
 
 @user.command(name="remove")
 @click.argument("name", metavar="NAME")
+@yes_option
 @connection_options
-def remove_user(name: str, *, connection: Connection) -> None:
-    """Remove a user, and the rules that allow it something."""
+def remove_user(name: str, *, yes: bool, connection: Connection) -> None:
+    """Remove a user, and the rules that allow it something, after confirmation."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
-    work.delete_user(connection, name)
+    work.delete_user(connection, name, yes=yes)

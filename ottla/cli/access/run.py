@@ -12,7 +12,6 @@ from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin import checked_access
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.users import (
-    Removal,
     plan_removal,
     protections_ended,
     remove_user,
@@ -30,6 +29,7 @@ from ottla.model.acls import (
 )
 from ottla.model.image import QuotaEntity
 from ottla.model.unmatchable import quota_problem
+from ottla.model.wording import counted
 
 ResourceName = tuple[ResourceType, str]
 
@@ -142,15 +142,15 @@ def set_password(connection: Connection, user: str, password: str) -> None:
     print(with_admin(connection, lambda admin: save_user(admin, user, password)))
 
 
-def delete_user(connection: Connection, user: str) -> None:
-    """Remove a user with the rules that allow it something."""
-
-    async def call(admin: Admin) -> Removal:
-        plan = await plan_removal(admin, user)
-        await remove_user(admin, plan)
-        return plan
-
-    plan = with_admin(connection, call)
+def delete_user(connection: Connection, user: str, *, yes: bool) -> None:
+    """Ask, and remove a user with the rules that allow it something."""
+    plan = with_admin(connection, lambda admin: plan_removal(admin, user))
+    rules = f", and {counted(len(plan.removed), 'rule')}" if plan.removed else ""
+    stake = (
+        f"removing user {user} permanently deletes its password{rules}, and ends its connections"
+    )
+    confirm_stakes([stake], f"Remove user {user}?", yes=yes)
+    with_admin(connection, lambda admin: remove_user(admin, plan))
     print(f"user {user} can no longer log in")
     for acl in plan.removed:
         print(f"removed: {acl}")

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 import click
 
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import yes_option
 
 R = TypeVar("R")
 
@@ -140,8 +141,11 @@ def status(
 @_topics_argument
 @click.option("--all", "is_all", is_flag=True, help="Promote every copy.")
 @click.option(
-    "--force", is_flag=True, help="Promote despite blockers or a lost source; show what is lost."
+    "--force",
+    is_flag=True,
+    help="Promote despite blockers or a lost source, after confirmation; show what is lost.",
 )
+@yes_option
 @_source_options("as the mirror last ran")
 @_json_option
 @connection_options
@@ -151,6 +155,7 @@ def promote(
     topics: tuple[str, ...],
     is_all: bool,
     force: bool,
+    yes: bool,
     address: str | None,
     config: Path | None,
     as_json: bool,
@@ -165,4 +170,6 @@ def promote(
         raise click.UsageError("specify either topics or --all")
     from ottla.cli.mirror import copies  # noqa: PLC0415 -- brings gRPC along
 
-    copies.promote_copies(connection, topics, address, config, force=force, as_json=as_json)
+    copies.promote_copies(
+        connection, topics, address, config, force=force, yes=yes, as_json=as_json
+    )

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ottla.cli.admin_call import with_admin
+from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.mirror.running import warn
@@ -187,9 +188,10 @@ def promote_copies(
     config: Path | None,
     *,
     force: bool,
+    yes: bool,
     as_json: bool,
 ) -> None:
-    """Promote copies, source by source."""
+    """Promote copies, source by source. Without ``force``, that loses nothing."""
 
     async def promote_together(target: Target, scope: _Scope) -> Promotion:
         copies = scope.copies
@@ -219,6 +221,12 @@ def promote_copies(
             await promote_together(target, its) for its in await _scopes(target, names, address)
         ]
 
+    if force:
+        stake = (
+            f"a forced promotion of {named(names) if names else 'all copies'} cannot be undone, "
+            "and loses the records, offsets and schemas that cannot be copied now"
+        )
+        confirm_stakes([stake], "Promote nevertheless?", yes=yes)
     outcomes = with_admin(connection, call)
     _report_promotions(outcomes, force=force, as_json=as_json)
 
