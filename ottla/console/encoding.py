@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from ottla.client.admin.key_sample import shows_schema
-from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaRegistryAccessError
+from contextlib import nullcontext
+
+from ottla.client.admin.key_sample import has_schema
 from ottla.console.page import Page
 from ottla.model.errors import InvalidRequestError
 from ottla.schemas.codec.framing import Part, prefix_of
@@ -14,14 +15,7 @@ async def encoded_for(page: Page, topic: str, part: Part, text: bytes | None) ->
     if text is None:
         return None
     registry, subject = (await page.viewer()).registry, f"{topic}-{part}"
-    try:
-        if not await registry.has_subject(subject):
-            return text
-    except NoSchemaRegistryError:
-        return text
-    except SchemaRegistryAccessError:
-        if await shows_schema(await page.admin(), topic, part):
-            raise
+    if not await has_schema(registry, topic, part, nullcontext(await page.admin())):
         return text
     latest = await registry.version(subject)
     schema = await registry.resolved(latest.id)

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from ottla.console.text import Shown, shown_as
 from ottla.model.limits import MIB
-from ottla.schemas.codec.conversion import Converted, Encoded, JsonConverter, encoded
+from ottla.schemas.codec.conversion import Converted, Encoded, JsonConverter, encoded, json_writer
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.difference import Line, differences, readable_lines
 from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
@@ -78,7 +78,7 @@ class ConsoleWorker(WorkerProcess):
         return await self.call(_Convert(schema, bodies), list[Converted])
 
     async def encode(self, schema: ResolvedSchema, text: bytes, *, is_key: bool) -> Encoded:
-        """See :func:`encoded`."""
+        """See :func:`json_writer`."""
         return await self.call(_Encode(schema, text, is_key), Encoded)
 
     async def shown(self, form: str, data: bytes, characters_max: int) -> Shown:
@@ -99,7 +99,7 @@ def _respond(converter: JsonConverter, request: _Request) -> object:
         case _Convert(schema, bodies):
             return converter.convert(schema, bodies)
         case _Encode(schema, text, is_key):
-            return encoded(codec_for(schema), text, is_key=is_key)
+            return encoded(json_writer(codec_for(schema), is_key=is_key), text)
         case _Show(form, data, characters_max):
             return shown_as(form, data, characters_max=characters_max)
         case _ShowSchema(schema):

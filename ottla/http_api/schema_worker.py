@@ -16,7 +16,7 @@ from msgspec import Struct
 from ottla.model.limits import MIB
 from ottla.runtime.futures import may_go_unretrieved, shield
 from ottla.schemas.cache import SchemaCache
-from ottla.schemas.codec.base import Codec
+from ottla.schemas.codec.base import Codec, Write
 from ottla.schemas.codec.conversion import (
     TURN_BYTES,
     TURN_S,
@@ -24,6 +24,7 @@ from ottla.schemas.codec.conversion import (
     Encoded,
     JsonConverter,
     encoded,
+    json_writer,
 )
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.model import ResolvedSchema
@@ -69,8 +70,8 @@ class SchemaWorker(WorkerProcess):
         return await shield(call)
 
 
-def _encode(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:
-    found = encoded(codec, text, is_key=is_key)
+def _encode(write: Write, text: bytes) -> Encoded:
+    found = encoded(write, text)
     if len(found.body or b"") > CONVERTED_BYTES_MAX:
         return Encoded(None, f"the encoded data would exceed {CONVERTED_BYTES_MAX} bytes")
     return found
@@ -85,9 +86,10 @@ def _respond(
     if (codec := codecs.get(key)) is None:
         codec = codec_for(*key)
         codecs.put_for(request.schema, key, codec)
+    write = json_writer(codec, is_key=request.is_key)
     results, size_bytes, deadline_s = [], 0, time.monotonic() + TURN_S
     for text in request.texts:
-        results.append(one := _encode(codec, text, is_key=request.is_key))
+        results.append(one := _encode(write, text))
         size_bytes += len(one.body or b"")
         if one.body is None or size_bytes > TURN_BYTES or time.monotonic() > deadline_s:
             break

@@ -3,6 +3,7 @@
 import base64
 import io
 import json
+from datetime import datetime
 from uuid import UUID
 
 import pytest
@@ -126,6 +127,17 @@ async def test_keys_are_encoded_on_request_and_tombstones_stay(api):
     first, second = await records_of(api, path, "schema=true&key_schema=true")
     assert (first["key_decoded"], first["value"], "value_decoded" in first) == ("ann", None, False)
     assert (second["key"], second["value_decoded"]) == (None, ORDER)
+
+
+async def test_time_is_rounded_to_the_precision_of_its_field(api):
+    fields = [{"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}}]
+    schema = json.dumps({"type": "record", "name": "Visit", "fields": fields})
+    path, _ = await topic_with(api, Schema(SchemaType.AVRO, schema))
+
+    await api.ok("POST", f"{path}/records", {"at": "2026-01-31T12:00:00.123456Z"})
+
+    (record,) = await records_of(api, path)
+    assert datetime.fromisoformat(record["value_decoded"]["at"]).microsecond == 123_000
 
 
 async def test_record_that_does_not_match_is_named_and_nothing_is_stored(api):

@@ -86,6 +86,7 @@ SMALL_ENTRIES = {
         "schemas/codec/binding.py:(as_read, load)",
         "schemas/codec/binding.py:cached_reader",
         "schemas/codec/binding.py:lenient",
+        "schemas/codec/conversion.py:tolerant",
         "security/vouched_connections.py:objection",
     ),
     "It has a few entries, in a child process that exits when it is idle.": (

@@ -14,11 +14,9 @@ from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.key_sample import shows_schema
+from ottla.client.admin.key_sample import has_schema
 from ottla.client.schemas.errors import (
-    NoSchemaRegistryError,
     SchemaNotFoundError,
-    SchemaRegistryAccessError,
     SchemaRegistryError,
 )
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
@@ -33,17 +31,11 @@ async def without_missing(choice: SchemaChoice, connection: Connection, topic: s
     missing = set[str]()
     registry = open_registry(connection, choice.registry_url)
     for part in (each for each in _OPT_OUTS if each in choice.implied):
+        admin = Admin(connection.servers, **connection.options())
         try:
-            if not await registry.has_subject(choice.subjects[part]):
+            if not await has_schema(registry, topic, part, admin):
                 missing.add(part)
-        except NoSchemaRegistryError:
-            missing.add(part)
         except SchemaRegistryError as error:
-            if isinstance(error, SchemaRegistryAccessError):
-                async with Admin(connection.servers, **connection.options()) as admin:
-                    if not await shows_schema(admin, topic, part):
-                        missing.add(part)
-                        continue
             raise CommandError(
                 f"cannot determine whether subject {choice.subjects[part]!r} exists: {error}; to "
                 f"use {part}s unchanged, specify {_OPT_OUTS[part]}"

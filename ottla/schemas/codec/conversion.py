@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cache, partial
 from typing import Final
 
 from msgspec import Struct
 
 from ottla.model.limits import KIB
 from ottla.schemas.cache import SchemaCache
-from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.base import Codec, DecodingLimitError, SchemaMismatchError, Write
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.model import ResolvedSchema
 
@@ -34,14 +35,33 @@ class Encoded(Struct, array_like=True, gc=False):
     problem: str = ""
 
 
-def encoded(codec: Codec, text: bytes, *, is_key: bool) -> Encoded:
-    """Return the body for the JSON of a key or a value."""
+def json_writer(codec: Codec, *, is_key: bool) -> Write:
+    """Return the function that makes the body for the JSON of a key or a value.
+
+    It rounds to the declared precision where the codec rejects a value, and otherwise raises
+    :exc:`SchemaMismatchError`.
+    """
+    tolerant = cache(partial(codec.tolerant_writer, None))
+
+    def write(text: bytes) -> bytes:
+        try:
+            return codec.from_json(text)
+        except SchemaMismatchError as error:
+            if is_key:  # A string needs no quotes here.
+                with suppress(SchemaMismatchError, UnicodeDecodeError):
+                    return codec.encode(text.decode())
+            if isinstance(error, DecodingLimitError):
+                raise
+        return tolerant()(text)
+
+    return write
+
+
+def encoded(write: Write, text: bytes) -> Encoded:
+    """Return the result of a :func:`json_writer` in the form that a worker process sends."""
     try:
-        return Encoded(codec.from_json(text))
+        return Encoded(write(text))
     except SchemaMismatchError as error:
-        if is_key:  # A string needs no quotes here.
-            with suppress(SchemaMismatchError, UnicodeDecodeError):
-                return Encoded(codec.encode(text.decode()))
         return Encoded(None, str(error))
 
 
