@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option, yes_option
 from ottla.model.ids import TopicPartition
 
 _RANGE: Final = re.compile(r"(.+)-([0-9]{1,9}):([0-9]{1,18})-([0-9]{1,18})")
@@ -17,7 +18,6 @@ _topics_argument = click.argument("topics", metavar="[TOPIC]...", nargs=-1)
 _quick_option = click.option(
     "--quick", is_flag=True, help="Only check that chunks exist and have their sizes, by listings."
 )
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 def _ranges(
@@ -46,7 +46,7 @@ def archive() -> None:
 @archive.command
 @_topics_argument
 @_quick_option
-@_json_option
+@json_option
 @connection_options
 def verify(topics: Sequence[str], *, quick: bool, as_json: bool, connection: Connection) -> None:
     """Read the archived objects of some or all topics, and name those that are unreadable.
@@ -72,9 +72,9 @@ def verify(topics: Sequence[str], *, quick: bool, as_json: bool, connection: Con
     help="Let readers skip what cannot be repaired within these offsets, such as orders-0:100-199. "
     "Readable records stay. May be repeated.",
 )
-@click.option("--yes", "-y", is_flag=True, help="Do not ask before giving up records.")
+@yes_option
 @_quick_option
-@_json_option
+@json_option
 @connection_options
 def repair(topics: Sequence[str], *, connection: Connection, **options: Any) -> None:  # noqa: ANN401
     """Rebuild lost manifests, and replace lost chunks from replicas or backups.

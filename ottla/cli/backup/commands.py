@@ -12,7 +12,7 @@ import click
 from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, parse_settings, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.metrics_port import parse_listen_address
-from ottla.cli.options import yes_option
+from ottla.cli.options import json_option, yes_option
 from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
@@ -38,7 +38,6 @@ def _location(context: click.Context, parameter: click.Parameter, text: str) -> 
 
 
 _directory_argument = click.argument("directory", metavar="DIR", callback=_location)
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 def _number_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
@@ -115,7 +114,7 @@ def _interval_ms(_context: click.Context, _parameter: click.Parameter, text: str
     help="With --every: store the time of each backup in the topic _ottla_backups, so that the "
     "doctor command warns when backups stop.",
 )
-@_json_option
+@json_option
 @connection_options
 def create(
     directory: str,
@@ -150,7 +149,7 @@ def create(
 @backup.command(name="list")
 @_directory_argument
 @_number_option("List the topics of this backup instead.")
-@_json_option
+@json_option
 def list_(directory: str, *, number: int | None, as_json: bool) -> None:
     """List the backups in the directory or bucket DIR."""
     from ottla.cli.backup import run  # noqa: PLC0415
@@ -161,7 +160,7 @@ def list_(directory: str, *, number: int | None, as_json: bool) -> None:
 @backup.command
 @_directory_argument
 @_number_option("Verify only this backup.")
-@_json_option
+@json_option
 def verify(directory: str, *, number: int | None, as_json: bool) -> None:
     """Compare every file of the backups in DIR with its checksum.
 
@@ -271,7 +270,7 @@ def prune(
     callback=lambda _c, _p, texts: parse_configs(texts),
     help="From an archive: the name of a topic that has no description; can be repeated.",
 )
-@click.option("--yes", "-y", is_flag=True, help="Do not ask if the result lacks records.")
+@yes_option
 @connection_options
 def restore(
     directory: str,

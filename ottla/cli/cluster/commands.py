@@ -15,14 +15,13 @@ import click
 from ottla.cli.arguments import parse_broker_ids, parse_settings
 from ottla.cli.cluster.voter_commands import voters
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option, yes_option
 from ottla.model.moves import AT_ONCE_DEFAULT
 
 INTERVAL_DEFAULT_S: Final = 1.0
 INTERVAL_MIN_S: Final = 0.1
 
 _broker_argument = click.argument("broker_id", metavar="BROKER", type=click.IntRange(min=0))
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-_yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
 _dry_run_option = click.option("--dry-run", is_flag=True, help="Show the plan without running it.")
 _at_once_option = click.option(
     "--at-once",
@@ -81,8 +80,8 @@ def status(*, watch: bool, interval_s: float, as_json: bool, connection: Connect
 @cluster.command
 @_at_once_option
 @_dry_run_option
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def grow(*, at_once: int, dry_run: bool, yes: bool, as_json: bool, connection: Connection) -> None:
     """Make a cluster of one broker fault tolerant.
@@ -106,9 +105,9 @@ def grow(*, at_once: int, dry_run: bool, yes: bool, as_json: bool, connection: C
 )
 @_at_once_option
 @_dry_run_option
-@_yes_option
+@yes_option
 @click.option("--cancel", is_flag=True, help="Cancel all moves, also those of a drain or fill.")
-@_json_option
+@json_option
 @connection_options
 def rebalance(
     *,
@@ -139,8 +138,8 @@ def rebalance(
 @_broker_argument
 @_at_once_option
 @_dry_run_option
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def drain(
     broker_id: int,
@@ -166,7 +165,7 @@ def drain(
 
 @cluster.command
 @click.option("--wait", is_flag=True, help="Show the progress until all moves have ended.")
-@_json_option
+@json_option
 @connection_options
 def moves(*, wait: bool, as_json: bool, connection: Connection) -> None:
     """Show the replica moves that are pending or in progress.
@@ -210,7 +209,7 @@ cluster.add_command(voters)
 
 @cluster.command
 @_broker_argument
-@_json_option
+@json_option
 @connection_options
 def demote(broker_id: int, *, as_json: bool, connection: Connection) -> None:
     """Take a broker out of the write path, for maintenance.
@@ -226,7 +225,7 @@ def demote(broker_id: int, *, as_json: bool, connection: Connection) -> None:
 
 @cluster.command
 @_broker_argument
-@_json_option
+@json_option
 @connection_options
 def reinstate(broker_id: int, *, as_json: bool, connection: Connection) -> None:
     """End the demotion of a broker.
@@ -260,8 +259,8 @@ def reinstate(broker_id: int, *, as_json: bool, connection: Connection) -> None:
     help="With --unclean and --topic: make this broker the leader, even if another one leads. If "
     "replicas have diverged, its records win.",
 )
-@_yes_option
-@_json_option
+@yes_option
+@json_option
 @connection_options
 def elect_leaders(
     *,
@@ -291,7 +290,7 @@ def elect_leaders(
 
 @cluster.command
 @_broker_argument
-@_yes_option
+@yes_option
 @connection_options
 def readmit_voter(broker_id: int, *, yes: bool, connection: Connection) -> None:
     """Let a voter that has lost its data vote again.
@@ -306,7 +305,7 @@ def readmit_voter(broker_id: int, *, yes: bool, connection: Connection) -> None:
 
 @cluster.command
 @click.option("--dry-run", is_flag=True, help="Only check whether the upgrade can be finished.")
-@_yes_option
+@yes_option
 @connection_options
 def finish_upgrade(*, dry_run: bool, yes: bool, connection: Connection) -> None:
     """Enable a new version's features. Cannot be undone.
@@ -348,7 +347,7 @@ def config() -> None:
     is_flag=True,
     help="With --broker: include settings that have their default value.",
 )
-@_json_option
+@json_option
 @connection_options
 def list_configs(
     *, broker_id: int | None, everything: bool, as_json: bool, connection: Connection
@@ -365,7 +364,7 @@ def list_configs(
 @config.command(name="set")
 @click.argument("texts", metavar="KEY=VALUE...", nargs=-1, required=True)
 @_of_broker_option
-@_yes_option
+@yes_option
 @connection_options
 def set_configs(
     texts: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection
@@ -382,7 +381,7 @@ def set_configs(
 @config.command(name="unset")
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
 @_of_broker_option
-@_yes_option
+@yes_option
 @connection_options
 def unset_configs(
     keys: Sequence[str], *, broker_id: int | None, yes: bool, connection: Connection

@@ -6,6 +6,7 @@ import click
 
 from ottla.cli.arguments import parse_broker_ids
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option, yes_option
 
 
 @click.group
@@ -14,7 +15,7 @@ def voters() -> None:
 
 
 @voters.command("list")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @connection_options
 def list_voters(*, as_json: bool, connection: Connection) -> None:
     """List the voters, and whether the controller reaches them."""
@@ -25,7 +26,7 @@ def list_voters(*, as_json: bool, connection: Connection) -> None:
 
 @voters.command("set")
 @click.argument("brokers", metavar="ID,ID,...")
-@click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")
+@yes_option
 @connection_options
 def set_voters(brokers: str, *, yes: bool, connection: Connection) -> None:
     """Make these running brokers the voters, while the cluster serves.

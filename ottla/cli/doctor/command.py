@@ -7,10 +7,11 @@ from pathlib import Path
 import click
 
 from ottla.cli.connection import Connection, connection_options
+from ottla.cli.options import json_option
 
 
 @click.command
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @click.option(
     "--bundle",
     type=click.Path(dir_okay=False, path_type=Path),

@@ -10,13 +10,12 @@ from typing import Final, TypeVar
 import click
 
 from ottla.cli.connection import Connection, connection_options
-from ottla.cli.options import yes_option
+from ottla.cli.options import json_option, yes_option
 
 R = TypeVar("R")
 
 SOURCE_CONFIG_VARIABLE: Final = "OTTLA_SOURCE_CONFIG"
 
-_json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _topics_argument = click.argument("topics", metavar="[TOPIC]...", nargs=-1)
 
 
@@ -113,7 +112,7 @@ def run(
 @mirror.command
 @_topics_argument
 @_source_options("as the mirror last ran")
-@_json_option
+@json_option
 @connection_options
 def status(
     connection: Connection,
@@ -147,7 +146,7 @@ def status(
 )
 @yes_option
 @_source_options("as the mirror last ran")
-@_json_option
+@json_option
 @connection_options
 def promote(
     connection: Connection,
