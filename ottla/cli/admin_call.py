@@ -9,6 +9,7 @@ from typing import TypeVar
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
+from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.lists import OnIncomplete
 from ottla.model.errors import OttlaError
@@ -33,3 +34,14 @@ def failing_if_incomplete() -> Iterator[OnIncomplete]:
     yield gaps.append
     if gaps:
         raise CommandError(str(gaps[0]))
+
+
+@contextmanager
+def unless_missing(what: str, missing: type[OttlaError], *, if_exists: bool) -> Iterator[None]:
+    """With ``--if-exists``, report the error ``missing`` instead of raising it."""
+    try:
+        yield
+    except missing:
+        if not if_exists:
+            raise
+        say(f"{what} does not exist")

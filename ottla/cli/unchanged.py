@@ -2,38 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable
+from typing import Protocol, TypeVar
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.client.admin.admin import Admin
-from ottla.model.errors import RefusedError
 
 
-@contextmanager
-def unchanged(
-    connection: Connection, what: str, read: Callable[[Admin], Awaitable[object]], *, yes: bool
-) -> Iterator[None]:
-    """Raise :exc:`CommandError` if ``read`` returns something else after a preview and a question.
+class Plan(Protocol):
+    """A change that a command shows."""
 
-    With ``yes`` nobody is asked, so no time passes.
+    @property
+    def basis(self) -> object:
+        """What the plan was made for. If another plan has a different one, this one is outdated."""
+
+
+P = TypeVar("P", bound=Plan)
+
+
+def check_unchanged(
+    connection: Connection, shown: P, plan: Callable[[Admin], Awaitable[P]], *, yes: bool
+) -> P:
+    """Plan again after a question, and raise :exc:`CommandError` if the basis has changed.
+
+    With ``yes`` nobody was asked, so no time has passed.
     """
-
-    async def state(admin: Admin) -> object:
-        with suppress(RefusedError):  # The command itself reports what is missing or forbidden.
-            return await read(admin)
-        return None
-
-    before = None if yes else with_admin(connection, state)
-    yield
-    if not yes and with_admin(connection, state) != before:
-        raise outdated(what)
-
-
-def outdated(what: str) -> CommandError:
-    """Return the error for a preview that is no longer true."""
-    return CommandError(
-        f"nothing was changed: {what} are no longer those that were shown; run the command again"
-    )
+    current = shown if yes else with_admin(connection, plan)
+    if current.basis != shown.basis:
+        raise CommandError(
+            "nothing was changed: the offsets or topics are no longer those that were shown; run "
+            "the command again"
+        )
+    return current

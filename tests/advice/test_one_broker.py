@@ -158,9 +158,9 @@ def test_stopped_static_member_is_removed(user, address):
         eventually(one.assignment)
     reset = ("group", "reset-offsets", "my jobs", "--topic", "jobs", "--to-earliest", "--yes")
     blocked = user.run(*reset, status=1)
-    command = user.copy("client/admin/resets.py", "group remove-members", blocked)
+    command = user.copy("client/admin/groups.py", "group remove-members", blocked)
     undeleted = user.run("group", "delete", "my jobs", status=1)
-    assert command == user.copy("client/admin/resets.py", "group remove-members", undeleted)
+    assert command == user.copy("client/admin/groups.py", "group remove-members", undeleted)
 
     user.run(*command)
 

@@ -8,7 +8,7 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.group.reset_offsets import target_of
 from ottla.cli.output import print_table
-from ottla.cli.unchanged import outdated
+from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin import reprocessing
 from ottla.client.admin.admin import Admin
 
@@ -26,9 +26,7 @@ def reprocess(
 
     shown = with_admin(connection, plan)
     confirm_stakes(shown.stakes, f"Reprocess group {name}?", yes=yes)
-    current = shown if yes else with_admin(connection, plan)
-    if current.basis != shown.basis:
-        raise outdated("the offsets or topics")
+    current = check_unchanged(connection, shown, plan, yes=yes)
     with_admin(connection, lambda admin: reprocessing.reprocess(admin, current))
     print(f"group {name} reprocesses its input when you start its instances")
 

@@ -11,7 +11,7 @@ from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
-from ottla.cli.unchanged import outdated
+from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.resets import ResetPlan, Target, plan_reset
 from ottla.client.admin.session import session_of
@@ -74,19 +74,13 @@ def reset(
     if dry_run:
         return
     what = "this offset" if len(changes) == 1 else f"these {len(changes)} offsets"
-    if not yes and any(each.new != each.committed for each in changes):
+    if any(each.new != each.committed for each in changes):
         confirm(f"Commit {what} for group {name}?", yes=yes)
-        check_current(planned, with_admin(connection, lambda to: plan(to, name, topics, goal)))
+        check_unchanged(connection, planned, lambda to: plan(to, name, topics, goal), yes=yes)
     offsets = {TopicPartition(each.topic, each.partition): each.new for each in changes}
     with_admin(connection, lambda admin: admin.alter_group_offsets(name, offsets))
     if not as_json:
         print(f"reset the offsets of group {name}")
-
-
-def check_current(shown: ResetPlan, current: ResetPlan) -> None:
-    """Raise :exc:`CommandError` if the offsets or topics have changed since a plan was shown."""
-    if shown.basis != current.basis:
-        raise outdated("the offsets or topics")
 
 
 async def plan(admin: Admin, name: str, topics: Sequence[str], goal: Goal) -> ResetPlan:

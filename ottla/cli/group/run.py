@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
+from typing import NamedTuple
 
-from ottla.cli.admin_call import failing_if_incomplete, with_admin
+from ottla.cli.admin_call import failing_if_incomplete, unless_missing, with_admin
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_facts, print_json, print_table, say
-from ottla.cli.unchanged import unchanged
+from ottla.cli.output import print_facts, print_json, print_table
+from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_no_members
 from ottla.client.admin.lags import COORDINATOR_TIMEOUT_S, GroupLag, lags_of_groups
-from ottla.client.admin.resets import static_member_advice
 from ottla.client.admin.stakes.deletions import of_deleting_offsets, of_deleting_share_group
 from ottla.client.admin.stakes.settings import changes_of, of_settings
 from ottla.client.errors import PartialFailureError
@@ -86,90 +87,64 @@ def alter(connection: Connection, name: str, configs: Mapping[str, str], *, yes:
     print(f"altered group {name}")
 
 
+class _Deletion(NamedTuple):
+    stakes: Sequence[str]
+    basis: Mapping[str, Mapping[TopicPartition, object]]
+    """The committed offsets that are deleted, by group."""
+
+
 def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes: bool) -> None:
     """Confirm the loss of the groups' offsets, and delete the groups."""
 
-    async def check(admin: Admin) -> dict[str, list[str]]:
-        stakes = {}
+    async def plan(names: Iterable[str], admin: Admin) -> _Deletion:
+        stakes, offsets = [], {}
         for name in dict.fromkeys(names):
-            with _unless_missing(name, if_exists=if_exists):
-                stakes[name] = await _stakes_of_deleting(admin, name)
-        return stakes
+            with unless_missing(f"group {name}", GroupIdNotFoundError, if_exists=if_exists):
+                group = await admin.describe_group(name)
+                check_no_members("group", name, group.members, "deleting the group")
+                is_share = group.type == "share"
+                offsets[name] = {} if is_share else await admin.group_offsets(name)
+                of_deleting = of_deleting_share_group if is_share else of_deleting_offsets
+                stakes += await of_deleting(admin, name)
+        return _Deletion(stakes, offsets)
 
     async def call(admin: Admin) -> None:
-        for name in stakes:
-            with _unless_missing(name, if_exists=if_exists):
+        for name in groups:
+            with unless_missing(f"group {name}", GroupIdNotFoundError, if_exists=if_exists):
                 await admin.delete_group(name)
                 print(f"deleted group {name}")
 
-    with _same_offsets(connection, names, yes=yes):
-        stakes = with_admin(connection, check)
-        question = f"Delete {plural(len(stakes), 'group')} {named(list(stakes))}?"
-        confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
+    shown = with_admin(connection, partial(plan, names))
+    groups = list(shown.basis)
+    confirm_stakes(shown.stakes, f"Delete {plural(len(groups), 'group')} {named(groups)}?", yes=yes)
+    check_unchanged(connection, shown, partial(plan, groups), yes=yes)
     with_admin(connection, call)
-
-
-def _same_offsets(
-    connection: Connection, names: Sequence[str], topics: Sequence[str] = (), *, yes: bool
-) -> AbstractContextManager[None]:
-    async def read(admin: Admin) -> object:
-        return {
-            (name, partition): offset
-            for name in names
-            for partition, offset in (await admin.group_offsets(name)).items()
-            if not topics or partition.topic in topics
-        }
-
-    return unchanged(connection, "the committed offsets", read, yes=yes)
-
-
-@contextmanager
-def _unless_missing(name: str, *, if_exists: bool) -> Iterator[None]:
-    try:
-        yield
-    except GroupIdNotFoundError:
-        if not if_exists:
-            raise
-        say(f"group {name} does not exist")
-
-
-async def _stakes_of_deleting(admin: Admin, name: str) -> list[str]:
-    group = await admin.describe_group(name)
-    if members := group.members:
-        raise CommandError(
-            f"group {name} has {counted(len(members), 'active member')}; stop "
-            f"{plural(len(members), 'it', 'them')} before deleting the group"
-            f"{static_member_advice(name, members)}"
-        )
-    if group.type == "share":
-        return await of_deleting_share_group(admin, name)
-    return await of_deleting_offsets(admin, name)
 
 
 def delete_offsets(connection: Connection, name: str, topics: Sequence[str], *, yes: bool) -> None:
     """Confirm the loss of a group's committed offsets for some topics, and delete them."""
-    committed: dict[str, list[TopicPartition]] = defaultdict(list)
 
-    async def check(admin: Admin) -> list[str]:
+    async def plan(admin: Admin) -> _Deletion:
         read = (await admin.describe_group(name)).topics  # fails if the group does not exist
-        for partition in await admin.group_offsets(name):
-            committed[partition.topic].append(partition)
+        offsets = await admin.group_offsets(name)
+        committed = {each.topic for each in offsets}
         if missing := [topic for topic in topics if topic not in (*committed, *read)]:
             raise CommandError(
                 f"group {name} has no committed offsets for topic {missing[0]} (nothing was "
                 f"deleted); its topics are: {', '.join(sorted(committed)) or 'none'}"
             )
-        return await of_deleting_offsets(admin, name, topics)
+        deleted = {each: at for each, at in offsets.items() if each.topic in topics}
+        return _Deletion(await of_deleting_offsets(admin, name, topics), {name: deleted})
 
     async def call(admin: Admin) -> None:
         for topic in dict.fromkeys(topics):
-            await _delete_offsets_of_topic(
-                admin, name, committed[topic] or [TopicPartition(topic, 0)]
-            )
-            print(f"deleted {counted(len(committed[topic]), 'offset')} of group {name} for {topic}")
+            partitions = [each for each in shown.basis[name] if each.topic == topic]
+            await _delete_offsets_of_topic(admin, name, partitions or [TopicPartition(topic, 0)])
+            print(f"deleted {counted(len(partitions), 'offset')} of group {name} for {topic}")
 
-    with _same_offsets(connection, [name], topics, yes=yes):
-        confirm_stakes(with_admin(connection, check), "Delete these offsets?", yes=yes)
+    shown = with_admin(connection, plan)
+    confirm_stakes(shown.stakes, "Delete these offsets?", yes=yes)
+    check_unchanged(connection, shown, plan, yes=yes)
     with_admin(connection, call)
 
 

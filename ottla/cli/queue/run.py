@@ -16,6 +16,7 @@ from ottla.cli.group import reset_offsets
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.cli.previewed_topics import PreviewedTopics
+from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import is_group_setting
@@ -189,8 +190,7 @@ def reset(
     if dry_run:
         return
     confirm(f"Reset queue {name}?", yes=yes)
-    if not yes:
-        reset_offsets.check_current(planned, with_admin(connection, plan))
+    check_unchanged(connection, planned, plan, yes=yes)
     offsets = {each.topic_partition: each.new for each in planned.changes}
     with_admin(connection, lambda admin: admin.reset_queue(name, offsets))
     if not as_json:

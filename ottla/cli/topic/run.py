@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final, TypeAlias
 
-from ottla.cli.admin_call import with_admin
+from ottla.cli.admin_call import unless_missing, with_admin
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.output import ByteCount, print_facts, print_json, print_table, say
@@ -232,13 +231,13 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes
     async def check(admin: Admin) -> dict[str, list[str]]:
         stakes = {}
         for name in dict.fromkeys(names):
-            with _unless_missing(name, if_exists=if_exists):
+            with unless_missing(f"topic {name}", UnknownTopicOrPartitionError, if_exists=if_exists):
                 stakes[name] = await of_deleting_topic(admin, name)
         return stakes
 
     async def call(admin: Admin) -> None:
         for name in stakes:
-            with _unless_missing(name, if_exists=if_exists):
+            with unless_missing(f"topic {name}", UnknownTopicOrPartitionError, if_exists=if_exists):
                 await cancel_before_deletion(admin, name)
                 await admin.delete_topics([name], topic_ids=previewed.ids)
                 print(f"deleted topic {name}")
@@ -248,16 +247,6 @@ def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes
     question = f"Delete {plural(len(stakes), 'topic')} {named(list(stakes))}?"
     confirm_stakes([each for its in stakes.values() for each in its], question, yes=yes)
     previewed.change(call)
-
-
-@contextmanager
-def _unless_missing(name: str, *, if_exists: bool) -> Iterator[None]:
-    try:
-        yield
-    except UnknownTopicOrPartitionError:
-        if not if_exists:
-            raise
-        say(f"topic {name} does not exist")
 
 
 def _replicas(topic: TopicDescription) -> int:

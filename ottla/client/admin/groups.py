@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -21,9 +22,10 @@ from ottla.client.group_offsets import (
 )
 from ottla.client.rpc import error_from_message
 from ottla.grpc_common.mapping import value_of
-from ottla.model.errors import GroupIdNotFoundError, OttlaError
+from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.model.wording import counted, named, plural
 from ottla.v1 import groups_pb2
 
 
@@ -196,6 +198,25 @@ class GroupAdmin(TopicAdmin):
             for each in response.members
         }
         results_of(names, errors)
+
+
+def check_no_members(
+    kind: str, name: str, members: Sequence[GroupMemberDescription], action: str
+) -> None:
+    """Raise :exc:`NonEmptyGroupError` if a ``group`` or a ``queue`` has members."""
+    if not members:
+        return
+    listed = named([f"{each.instance_id or each.client_id} at {each.address}" for each in members])
+    text = (
+        f"{kind} {name} has {counted(len(members), 'active member')} ({listed}); stop "
+        f"{plural(len(members), 'it', 'them')} before {action}"
+    )
+    if static := [each.instance_id for each in members if each.instance_id]:
+        text += (
+            ". A static member stays in the group until its session expires; once it has stopped, "
+            f"remove it with: ottla group remove-members {shlex.quote(name)} {shlex.join(static)}"
+        )
+    raise NonEmptyGroupError(text)
 
 
 async def internal_topics(admin: GroupAdmin, group: str) -> InternalTopics:

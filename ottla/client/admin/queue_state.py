@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from ottla.client.admin.dead_letters import pending_letters
-from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
+from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_no_members
 from ottla.client.admin.job_requests import count_scheduled, purge_scheduled
 from ottla.client.admin.letter_topic import LetterTopic
 from ottla.client.admin.listed_configs import configs_of_existing
@@ -55,14 +55,13 @@ from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRequestError,
     InvalidTopicError,
-    NonEmptyGroupError,
     OttlaError,
     RequestTimedOutError,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.model.wording import counted, named, plural
+from ottla.model.wording import counted, plural
 from ottla.runtime.bounded_map import for_each
 
 QUEUES_AT_ONCE: Final = 16
@@ -296,16 +295,6 @@ async def letters_of(admin: ShareGroupAdmin, name: str) -> LetterTopic:
     return LetterTopic(topic, name)
 
 
-def check_no_members(name: str, members: Sequence[GroupMemberDescription], action: str) -> None:
-    """Raise :exc:`NonEmptyGroupError` if there are members."""
-    if members:
-        listed = named([f"{each.client_id} at {each.address}" for each in members])
-        raise NonEmptyGroupError(
-            f"queue {name} has {counted(len(members), 'active member')} ({listed}); stop "
-            f"{plural(len(members), 'it', 'them')} before {action} the queue"
-        )
-
-
 def purge_summary(queue: QueueDescription) -> str:
     """Return what a purge would cancel, for the question before it."""
     scheduled = "an unknown number of" if queue.scheduled is None else f"{queue.scheduled:,}"
@@ -354,7 +343,7 @@ async def delete_queue(admin: ShareGroupAdmin, name: str, *, keep_topic: bool) -
     if unset:
         await admin.alter_configs({group: unset}, validate_only=True)
     if found.group is not None:
-        check_no_members(name, found.group.members, "deleting")
+        check_no_members("queue", name, found.group.members, "deleting the queue")
         with suppress(GroupIdNotFoundError):
             await admin.delete_group(name)
     for topic in topics:

@@ -5,25 +5,26 @@ A plan covers every selected partition or fails: a partial reset would be easy t
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 from uuid import UUID
 
-from ottla.client.admin import queue_state
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_moves
+from ottla.client.admin.groups import (
+    GroupDescription,
+    check_moves,
+    check_no_members,
+)
 from ottla.client.admin.lags import topics_of
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRequestError,
     LeaderNotAvailableError,
-    NonEmptyGroupError,
     TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.wording import counted, named, plural
+from ottla.model.wording import named
 
 
 class Target(NamedTuple):
@@ -87,25 +88,8 @@ async def idle_group(admin: Admin, group: str, action: str) -> GroupDescription 
             f"group {group} is a share group, which has no committed offsets; reset it with "
             "'ottla queue reset'"
         )
-    if members := described.members:
-        names = named([f"{m.instance_id or m.client_id} at {m.address}" for m in members])
-        raise NonEmptyGroupError(
-            f"group {group} has {counted(len(members), 'active member')} ({names}); stop "
-            f"{plural(len(members), 'it', 'them')} before {action}"
-            f"{static_member_advice(group, members)}"
-        )
+    check_no_members("group", group, described.members, action)
     return described
-
-
-def static_member_advice(group: str, members: Sequence[GroupMemberDescription]) -> str:
-    """Return a sentence to append where static members keep a group from being empty."""
-    static = [member.instance_id for member in members if member.instance_id]
-    if not static:
-        return ""
-    return (
-        ". A static member stays in the group until its session expires; once it has stopped, "
-        f"remove it with: ottla group remove-members {shlex.quote(group)} {shlex.join(static)}"
-    )
 
 
 async def plan_reset(
@@ -144,7 +128,7 @@ async def plan_queue_reset(
 ) -> ResetPlan:
     """Plan a reset of a queue's start offsets, like :func:`plan_reset`."""
     queue = await admin.describe_queue(name)
-    queue_state.check_no_members(name, queue.members, "resetting")
+    check_no_members("queue", name, queue.members, "resetting the queue")
     for each in queue.unavailable:
         if partitions is None or each.topic_partition in partitions:
             raise LeaderNotAvailableError(each.error)

@@ -8,13 +8,13 @@ from functools import partial
 from typing import Final
 
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.groups import check_deletion
+from ottla.client.admin.groups import check_deletion, check_no_members
 from ottla.client.admin.job_lists import position_of, schedule_id_of
 from ottla.client.admin.lags import lag_of_group
 from ottla.client.admin.logs import describe_existing, records_of_topics
 from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_readers import other_readers
-from ottla.client.admin.queue_state import check_no_members, own_topics, scheduled_count
+from ottla.client.admin.queue_state import own_topics, scheduled_count
 from ottla.client.admin.stakes.group_settings import has_jobs, jobs_of
 from ottla.client.admin.transactions import TransactionDescription
 from ottla.client.admin.values import TopicDescription
@@ -80,7 +80,7 @@ async def of_deleting_share_group(admin: Admin, name: str) -> list[str]:
 async def of_deleting_queue(admin: Admin, name: str, *, keep_topic: bool) -> list[str]:
     """Return the stakes; raises if the queue does not exist, or has members."""
     queue = await admin.describe_queue(name)
-    check_no_members(name, queue.members, "deleting")
+    check_no_members("queue", name, queue.members, "deleting the queue")
     own, stakes = await own_topics(admin, name), []
     deletes_topic = name in own and not keep_topic
     if queue.unfinished or queue.unavailable or any(it.start_offset for it in queue.partitions):
