@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from ottla.config.points_in_time import iso_text_of
 from ottla.loading.column_types import INTEGER_BITS, type_of_value
 from ottla.loading.messages import Record
 from ottla.loading.shapes import Shape
@@ -23,10 +23,6 @@ EVENT_COLUMNS: Final = {
     TIMESTAMP: "timestamp with time zone",
     KEY: "text",
 }
-
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_TIMESTAMP_MS_MAX: Final = 253_402_300_799_999
-"""The end of the year 9999."""
 
 _FORMS: Final = {
     "uuid": re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"),
@@ -56,11 +52,10 @@ def fields_of_key(table: Table, key: object) -> dict[str, Any]:
 def event_fields(table: Table, record: Record, key: object) -> dict[str, Any]:
     """Return those of :data:`EVENT_COLUMNS` that the table has."""
     at_ms = record.timestamp_ms
-    is_time = at_ms is not None and 0 <= at_ms <= _TIMESTAMP_MS_MAX
     fields = {
         PARTITION: record.partition,
         OFFSET: record.offset,
-        TIMESTAMP: (_EPOCH + timedelta(milliseconds=at_ms or 0)).isoformat() if is_time else None,
+        TIMESTAMP: None if at_ms is None or at_ms < 0 else iso_text_of(at_ms),
         KEY: None if key is None else _as_text(key),
     }
     return {name: value for name, value in fields.items() if name in table.columns}

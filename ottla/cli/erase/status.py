@@ -18,6 +18,7 @@ from ottla.cli.output import print_facts, print_json, printable, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.erasures import describe_holders
 from ottla.client.admin.session import session_of
+from ottla.config.points_in_time import iso_text_of
 from ottla.model.erasure_requests import ErasureStatus
 from ottla.model.errors import OttlaError
 from ottla.model.wording import as_time, counted, named, plural
@@ -28,8 +29,6 @@ LISTED_MAX: Final = 20
 
 _PAUSE_MIN_MS: Final = 100
 _PAUSE_MAX_MS: Final = 2_000
-_TIME_MS_MAX: Final = 253_402_300_799_999
-"""The end of the year 9999."""
 
 
 class Report(NamedTuple):
@@ -195,4 +194,4 @@ def _document(report: Report) -> dict[str, object]:
 
 
 def _time(time_ms: int) -> str:
-    return as_time(time_ms) if 0 <= time_ms <= _TIME_MS_MAX else f"{time_ms} ms"
+    return iso_text_of(time_ms) or f"{time_ms} ms"
