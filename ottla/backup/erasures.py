@@ -21,7 +21,7 @@ from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore, open_backups
 from ottla.client.admin.admin import Admin
 from ottla.cluster.replicas.archive.describing import erasure_pieces
-from ottla.model.erasures import Erasure, PartitionReach, ReachKind
+from ottla.model.erasures import Erasure, PartitionReach
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
@@ -105,11 +105,9 @@ def for_namesakes(erasures: Iterable[Erasure], topic: TopicBackup, time_ms: int)
             topics=(replace(reach, topic_id=TopicId(topic.topic_id), partitions=partitions),),
         )
         for erasure in erasures
-        if erasure.requested_at_ms > time_ms
-        and (erasure.key_digests or (erasure.from_ms, erasure.until_ms) != (None, None))
-        for reach in erasure.topics
-        if reach.kind is ReachKind.NAMED
-        and reach.name == topic.name
+        if erasure.requested_at_ms > time_ms and (erasure.key_digests or erasure.has_times)
+        for reach in erasure.named_topics
+        if reach.name == topic.name
         and reach.topic_id != topic.topic_id
         and not any(each.start_offset for each in reach.partitions)
     ]

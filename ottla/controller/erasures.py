@@ -1,14 +1,12 @@
 """Decides whether an erasure is added to the metadata log.
 
-The broker that receives a request asks the leaders for their end offsets, and replaces the keys by
-digests. So the controller never sees a key.
+The broker that receives a request checks it, asks the leaders for their end offsets, and replaces
+the keys by digests. So the controller never sees a key.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from typing import Final
 
 from ottla.config.protection import check_unprotected
 from ottla.config.share_settings import allows_dead_letters
@@ -19,7 +17,6 @@ from ottla.controller.requests import RecordErasure
 from ottla.controller.state import MetadataState
 from ottla.controller.topic_rules import ElectionRules
 from ottla.model import dead_letters
-from ottla.model.erasure_requests import KEYS_PER_ERASURE_MAX
 from ottla.model.erasures import (
     DIGEST_BYTES,
     ERASURE_BYTES_MAX,
@@ -42,8 +39,6 @@ from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import ERASURES, VERSIONS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS, replaced_topic_error
-
-_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
@@ -73,7 +68,7 @@ def record_erasure(
     """Decide to add an erasure. Repeating a request changes nothing."""
     image, erasure = state.image, request.erasure
     _check_level(image)
-    _check_selection(erasure)
+    _check_keys(erasure)
     known = next((each for each in image.erasures if each.erasure_id == erasure.erasure_id), None)
     if known is not None:
         if _selection(known) != _selection(erasure):
@@ -103,10 +98,10 @@ def record_erasure(
 def _check_current(image: ClusterImage, request: RecordErasure, wall_ms: int) -> None:
     """Reject a reach beyond which a dead letter or a scheduled record may have been appended."""
     topics = request.erasure.topics
-    names = [topic.name for topic in topics if topic.kind is ReachKind.NAMED]
-    if request.asked_at_ms is not None and wall_ms - request.asked_at_ms > REACH_AGE_MAX_MS:
+    names = [topic.name for topic in request.erasure.named_topics]
+    if wall_ms - request.asked_at_ms > REACH_AGE_MAX_MS:
         reason = f"the request took more than {REACH_AGE_MAX_MS} ms to reach the controller"
-    elif request.partition_count not in (None, reached_partition_count(image, names)):
+    elif request.partition_count != reached_partition_count(image, names):
         reason = "partitions were added or removed meanwhile"
     elif any(
         each.leader_epoch < image.topics[topic.name].partitions[each.partition].leader_epoch
@@ -120,7 +115,7 @@ def _check_current(image: ClusterImage, request: RecordErasure, wall_ms: int) ->
 
 
 def _selection(erasure: Erasure) -> tuple[object, ...]:
-    names = [topic.name for topic in erasure.topics if topic.kind is ReachKind.NAMED]
+    names = [topic.name for topic in erasure.named_topics]
     return names, erasure.salt, erasure.key_digests, erasure.from_ms, erasure.until_ms
 
 
@@ -132,32 +127,15 @@ def _check_level(image: ClusterImage) -> None:
         )
 
 
-def _check_selection(erasure: Erasure) -> None:
-    if not _ID.fullmatch(erasure.erasure_id):
+def _check_keys(erasure: Erasure) -> None:
+    """Without its digests, an erasure of keys would erase the records of all keys."""
+    digests, salt = erasure.key_digests, erasure.salt
+    if (digests or salt) and (
+        not digests or len(digests) % DIGEST_BYTES or len(salt) != SALT_BYTES
+    ):
         raise InvalidRequestError(
-            f"{erasure.erasure_id[:100]!r} is not a valid id of an erasure; use 1 to 64 letters, "
-            "digits, '.', '_' and '-', and begin with a letter or digit"
-        )
-    if not any(topic.kind is ReachKind.NAMED for topic in erasure.topics):
-        raise InvalidRequestError("the erasure names no topic; specify at least one")
-    if erasure.key_count > KEYS_PER_ERASURE_MAX:
-        raise InvalidRequestError(
-            f"the erasure has {erasure.key_count} keys; erase at most {KEYS_PER_ERASURE_MAX} at a "
-            "time"
-        )
-    digests = erasure.key_digests
-    if erasure.salt and not digests:  # It would erase the records of all keys.
-        raise InvalidRequestError("the list of keys to erase is empty; specify at least one key")
-    if digests and (len(digests) % DIGEST_BYTES or len(erasure.salt) != SALT_BYTES):
-        raise InvalidRequestError(
-            f"the erasure has {len(digests)} bytes of digests and {len(erasure.salt)} of salt; "
+            f"the erasure has {len(digests)} bytes of digests and {len(salt)} of salt; "
             f"specify {DIGEST_BYTES} for each key, and {SALT_BYTES} of salt"
-        )
-    from_ms, until_ms = erasure.from_ms, erasure.until_ms
-    if from_ms is not None and until_ms is not None and from_ms >= until_ms:
-        raise InvalidRequestError(
-            f"the range of times from {from_ms} until {until_ms} is empty; specify an end that is "
-            "later than the start"
         )
 
 
@@ -193,11 +171,6 @@ def _checked(image: ClusterImage, reach: TopicReach, rules: ElectionRules) -> To
                 f"{each.start_offset} to {each.end_offset} in leader epoch {each.leader_epoch}; "
                 "specify a start that is not after the end"
             )
-    if len({each.partition for each in partitions}) < len(partitions):
-        raise InvalidRequestError(
-            f"the erasure has several ranges in one partition of {topic.name!r}; erase each range "
-            "separately"
-        )
     policy = effective_value(
         "cleanup.policy", topic_configs=topic.configs, broker_configs=rules.broker_configs
     )

@@ -350,9 +350,9 @@ class RecordErasure(TypedRequest[None], frozen=True, kw_only=True):
     """
 
     erasure: Erasure
-    asked_at_ms: int | None = None
+    asked_at_ms: int
     """The wall time before the leaders were asked for the reach."""
-    partition_count: int | None = None
+    partition_count: int
     """What :func:`ottla.controller.erasures.reached_partition_count` returned then."""
 
 

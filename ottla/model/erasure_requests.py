@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum
@@ -12,6 +13,8 @@ from ottla.model.errors import InvalidRequestError
 
 KEYS_PER_ERASURE_MAX: Final = 50_000
 """Their digests must fit into one entry of the metadata log."""
+
+_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +52,11 @@ class ErasureRequest:
             raise InvalidRequestError(problem)
 
     def _problems(self) -> Iterator[str]:
+        if not _ID.fullmatch(self.erasure_id):
+            yield (
+                f"{self.erasure_id[:100]!r} is not a valid id of an erasure; use 1 to 64 letters, "
+                "digits, '.', '_' and '-', and begin with a letter or digit"
+            )
         if not self.topics:
             yield "the erasure names no topic; specify at least one"
         if all(each is None for each in (self.keys, self.offsets, self.from_ms, self.until_ms)):

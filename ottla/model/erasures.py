@@ -102,6 +102,16 @@ class Erasure:
         return len(self.key_digests) // DIGEST_BYTES
 
     @property
+    def has_times(self) -> bool:
+        """Whether it erases only the records of a range of times."""
+        return self.from_ms is not None or self.until_ms is not None
+
+    @property
+    def named_topics(self) -> list[TopicReach]:
+        """The topics that the request named."""
+        return [topic for topic in self.topics if topic.kind is ReachKind.NAMED]
+
+    @property
     def size_bytes(self) -> int:
         """About how much memory it takes."""
         entries = sum(1 + len(topic.partitions) for topic in self.topics) + len(self.readers)

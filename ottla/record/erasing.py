@@ -66,32 +66,25 @@ class _Rule(NamedTuple):
     @property
     def leaves_tombstones(self) -> bool:
         if self.topic.kind is ReachKind.NAMED:
-            takes_older_values = self.digests and not (self.has_times or self.reach.start_offset)
+            takes_older_values = self.digests and not (
+                self.erasure.has_times or self.reach.start_offset
+            )
             return self.topic.is_compacted and not takes_older_values
         return self.topic.kind is ReachKind.SCHEDULED
 
-    @property
-    def has_times(self) -> bool:
-        return self.erasure.from_ms is not None or self.erasure.until_ms is not None
-
-    def may_match(self, header: BatchHeader) -> bool:
-        reach, from_ms = self.reach, self.erasure.from_ms
-        if self.topic.kind is ReachKind.NAMED and from_ms is not None:
-            # The header has no lowest timestamp, so it cannot rule out a later batch.
-            is_too_old = 0 <= header.max_timestamp < from_ms
-        else:
-            is_too_old = False
+    def may_match(self, start_offset: int, end_offset: int, max_timestamp_ms: int) -> bool:
+        """No lowest timestamp is known, so later records cannot be ruled out."""
+        is_named = self.topic.kind is ReachKind.NAMED
         return (
-            header.base_offset < reach.end_offset
-            and header.next_offset > reach.start_offset
-            and header.partition_leader_epoch <= reach.leader_epoch
-            and not is_too_old
+            start_offset < self.reach.end_offset
+            and self.reach.start_offset < end_offset
+            and not (is_named and 0 <= max_timestamp_ms < (self.erasure.from_ms or 0))
         )
 
     def takes_all(self, header: BatchHeader) -> bool:
         return (
             self.topic.kind is ReachKind.NAMED
-            and not (self.digests or self.has_times or self.leaves_tombstones)
+            and not (self.digests or self.erasure.has_times or self.leaves_tombstones)
             and self.reach.start_offset <= header.base_offset
             and header.next_offset <= self.reach.end_offset
         )
@@ -124,19 +117,18 @@ class _Rule(NamedTuple):
 
     def _has_time(self, timestamp_ms: int | None) -> bool:
         if timestamp_ms is None:
-            return not self.has_times
+            return not self.erasure.has_times
         from_ms, until_ms = self.erasure.from_ms, self.erasure.until_ms
         return (from_ms is None or from_ms <= timestamp_ms) and (
             until_ms is None or timestamp_ms < until_ms
         )
 
-    def _named(self) -> list[TopicReach]:
-        return [each for each in self.erasure.topics if each.kind is ReachKind.NAMED]
-
     def _matches_dead_letter(self, record: Record) -> bool:
         headers = dict(record.headers)
         name = headers.get(dead_letters.TOPIC)
-        source = next((each for each in self._named() if each.name.encode() == name), None)
+        source = next(
+            (each for each in self.erasure.named_topics if each.name.encode() == name), None
+        )
         partition, offset, timestamp_ms = (
             _number(headers.get(each))
             for each in (dead_letters.PARTITION, dead_letters.OFFSET, dead_letters.TIMESTAMP)
@@ -155,7 +147,7 @@ class _Rule(NamedTuple):
         payload = payload_of(record.value) if self.digests else None
         return (
             payload is not None
-            and any(each.topic_id.bytes == payload.topic_id for each in self._named())
+            and any(each.topic_id.bytes == payload.topic_id for each in self.erasure.named_topics)
             and self._has_key(payload.key)
         )
 
@@ -163,15 +155,8 @@ class _Rule(NamedTuple):
 class Eraser:
     """Applies erasures to the batches of one partition, in any order."""
 
-    def __init__(
-        self,
-        erasures: Iterable[Erasure],
-        topic_id: TopicId,
-        partition: int,
-        *,
-        keys: Iterable[bytes] = (),
-    ) -> None:
-        """Erasures of other partitions are ignored. ``keys`` in the clear only make it quicker."""
+    def __init__(self, erasures: Iterable[Erasure], topic_id: TopicId, partition: int) -> None:
+        """Erasures of other partitions are ignored."""
         self._rules = [
             _Rule(erasure, topic, reach, _split(erasure.key_digests))
             for erasure in erasures
@@ -181,17 +166,10 @@ class Eraser:
         self._hints = frozenset(int.from_bytes(each[:_HINT_BYTES]) for each in self._unmet)
         self._searches = len(self._unmet) <= _SEARCHED_KEYS_MAX
         self._met: set[bytes] = set()
-        for key in keys:
-            self._meet(key)
 
     def __bool__(self) -> bool:
         """Whether any erasure applies to the partition."""
         return bool(self._rules)
-
-    @property
-    def start_offset(self) -> int:
-        """No record before this offset is erased."""
-        return min((rule.reach.start_offset for rule in self._rules), default=0)
 
     @property
     def end_offset(self) -> int:
@@ -201,13 +179,7 @@ class Eraser:
     def may_match(self, start_offset: int, end_offset: int, *, max_timestamp_ms: int = -1) -> bool:
         """Whether a segment or chunk with these offsets, and no later timestamp, must be read."""
         return any(
-            rule.reach.start_offset < end_offset
-            and start_offset < rule.reach.end_offset
-            and not (
-                rule.topic.kind is ReachKind.NAMED
-                and 0 <= max_timestamp_ms < (rule.erasure.from_ms or 0)
-            )
-            for rule in self._rules
+            rule.may_match(start_offset, end_offset, max_timestamp_ms) for rule in self._rules
         )
 
     def apply(self, batch: RecordBatch) -> RecordBatch:
@@ -244,7 +216,12 @@ class Eraser:
     def _rules_for(self, header: BatchHeader) -> list[_Rule]:
         if header.is_control or not header.record_count:
             return []
-        return [rule for rule in self._rules if rule.may_match(header)]
+        return [
+            rule
+            for rule in self._rules
+            if header.partition_leader_epoch <= rule.reach.leader_epoch
+            and rule.may_match(header.base_offset, header.next_offset, header.max_timestamp)
+        ]
 
     def _erased(self, batch: RecordBatch, rules: Sequence[_Rule]) -> dict[int, tuple[Record, bool]]:
         """Return the erased records by their numbers, and whether each leaves a tombstone."""

@@ -45,7 +45,7 @@ def kept_eraser(erasures: Sequence[Erasure], topic_id: TopicId, partition: int) 
 
 
 def _for_earlier_epochs(erasure: Erasure) -> Erasure:
-    if not erasure.key_digests and erasure.from_ms is None and erasure.until_ms is None:
+    if not (erasure.key_digests or erasure.has_times):
         return replace(erasure, topics=())
     topics = tuple(
         replace(

@@ -254,6 +254,8 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
     ),
     RecordErasure: st.builds(
         RecordErasure,
+        asked_at_ms=INT64,
+        partition_count=INT32,
         erasure=st.builds(
             Erasure,
             erasure_id=TEXT,

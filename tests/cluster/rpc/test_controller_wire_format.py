@@ -244,7 +244,9 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
         "0807a00102820606080112020802",
     ),
     (
-        RecordErasure(erasure=Erasure(erasure_id="a", topics=(), from_ms=0)),
+        RecordErasure(
+            erasure=Erasure(erasure_id="a", topics=(), from_ms=0), asked_at_ms=0, partition_count=0
+        ),
         "0807a00102a206070a050a01613800",
     ),
     (

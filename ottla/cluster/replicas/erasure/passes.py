@@ -279,5 +279,5 @@ def _for_partition(reach: Reach, partition: Partition) -> Erasure:
     topics = [replace(topic, partitions=(offsets,)) for topic, offsets in own]
     if any(topic.kind is not ReachKind.NAMED for topic in topics):
         topics = [topic for topic in topics if topic.kind is not ReachKind.NAMED]
-        topics += [topic for topic in erasure.topics if topic.kind is ReachKind.NAMED]
+        topics += erasure.named_topics
     return replace(erasure, topics=tuple(topics), readers=())

@@ -18,7 +18,7 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.serving.erasures.reach import find_reach
-from ottla.cluster.serving.erasures.status import named_topics, statuses_of
+from ottla.cluster.serving.erasures.status import statuses_of
 from ottla.controller.erasures import reached_partition_count
 from ottla.controller.requests import RecordErasure
 from ottla.model.acls import Operation, Resource, ResourceType
@@ -96,8 +96,8 @@ class BrokerErasuresService:
             REQUESTED,
             principal=principal,
             client=host,
-            erasure_id=erasure.erasure_id[:100],
-            topics=",".join(topic.name for topic in named_topics(erasure)),
+            erasure_id=erasure.erasure_id,
+            topics=",".join(topic.name for topic in erasure.named_topics),
             key_count=erasure.key_count,
             offset_ranges=len(request.offsets or ()),
             from_ms=erasure.from_ms,
@@ -142,7 +142,7 @@ class BrokerErasuresService:
             raise ResourceNotFoundError(f"there is no erasure {min(unknown)[:100]!r}; check its id")
         selected = []
         async for erasure in paced(erasures[positions.get(after_id, -1) + 1 :]):
-            topics = [Resource(ResourceType.TOPIC, each.name) for each in named_topics(erasure)]
+            topics = [Resource(ResourceType.TOPIC, each.name) for each in erasure.named_topics]
             if erasure.erasure_id in ids:
                 for topic in topics:
                     self._access.check(Operation.DESCRIBE, topic)
@@ -174,7 +174,7 @@ def _first_page(erasures: Iterable[Erasure]) -> tuple[list[Erasure], bool]:
 
 def _has_same_range(known: Erasure, request: ErasureRequest) -> bool:
     """Whether the request may be a retry. The end of a log has limited the known offsets."""
-    topics = named_topics(known)
+    topics = known.named_topics
     if {topic.name for topic in topics} != set(request.topics):
         return False
     if (known.from_ms, known.until_ms) != (request.from_ms, request.until_ms):

@@ -8,7 +8,7 @@ from typing import Final
 
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.erasure_requests import ErasedTopic, ErasureStatus, Holder, HolderKind, OffsetRange
-from ottla.model.erasures import Erasure, Holding, ReachKind, TopicReach
+from ottla.model.erasures import Erasure, Holding, TopicReach
 from ottla.model.ids import BrokerId
 from ottla.runtime.scheduler import paced
 
@@ -16,11 +16,6 @@ HOLDERS_PER_BROKER_MAX: Final = 10
 """Enough to show what an erasure waits for, in a response of bounded size."""
 
 MayDescribe = Callable[[Resource], bool]
-
-
-def named_topics(erasure: Erasure) -> list[TopicReach]:
-    """Return the topics that the request named."""
-    return [topic for topic in erasure.topics if topic.kind is ReachKind.NAMED]
 
 
 async def statuses_of(
@@ -71,7 +66,7 @@ def _status(erasure: Erasure, holders: list[Holder], may_describe: MayDescribe) 
         erasure_id=erasure.erasure_id,
         requested_at_ms=erasure.requested_at_ms,
         user=erasure.user,
-        topics=tuple(map(_erased_topic, named_topics(erasure))),
+        topics=tuple(map(_erased_topic, erasure.named_topics)),
         key_count=erasure.key_count,
         from_ms=erasure.from_ms,
         until_ms=erasure.until_ms,
