@@ -10,6 +10,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin.listed_configs import configs_of_brokers
 from ottla.console.cluster_view import brokers_of, by_server
 from ottla.console.page import Page, address, number_in
 from ottla.console.setting_changes import change_setting
@@ -110,20 +111,16 @@ async def change_broker(page: Page) -> Response:
     return page.go_to("brokers", name, done=done)
 
 
-async def _settings_by_broker(page: Page) -> dict[int, Sequence[ConfigEntry]]:
+async def _settings_by_broker(page: Page) -> Mapping[int, Sequence[ConfigEntry]]:
     """Return the settings of the brokers that respond; the page names the others."""
     admin = await page.admin()
-
-    async def settings_of(broker_id: int) -> Sequence[ConfigEntry]:
-        resource = ConfigResource.broker(broker_id)
-        try:
-            return (await admin.describe_configs([resource]))[resource]
-        except OttlaError as error:
-            page.gaps.append(OttlaError(f"the values of broker {broker_id} are unknown: {error}"))
-            return ()
-
-    ids = [each.broker_id for each in (await admin.describe_cluster()).brokers]
-    return dict(zip(ids, await asyncio.gather(*map(settings_of, ids)), strict=True))
+    ids, found = [each.broker_id for each in (await admin.describe_cluster()).brokers], {}
+    for broker_id, result in (await configs_of_brokers(admin, ids)).items():
+        if isinstance(result, OttlaError):
+            page.gaps.append(OttlaError(f"the values of broker {broker_id} are unknown: {result}"))
+        else:
+            found[broker_id] = result
+    return found
 
 
 def _in_force(

@@ -30,11 +30,11 @@ from itertools import accumulate, chain, islice
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
-from ottla.client.admin.pieces import PIECE_BYTES_MAX, Piece
+from ottla.client.admin.pieces import PIECE_BYTES_MAX, Piece, read_pieces
 from ottla.client.schemas.decoder import has_frames
 from ottla.console.decoding import Decoding
-from ottla.console.log_reader import LogReader
 from ottla.console.pace import Pacer
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
@@ -119,7 +119,7 @@ class Found:
 
 
 async def read_forwards(
-    reader: LogReader,
+    admin: Admin,
     ranges: Mapping[TopicPartition, range],
     question: Question,
     *,
@@ -127,15 +127,15 @@ async def read_forwards(
     bytes_max: int | None = None,
 ) -> Found:
     """Return the first records at these offsets, from about ``bytes_max`` of batches at most."""
-    search = _Search(reader, question, ranges)
+    search = _Search(admin, question, ranges)
     await search.run(records_max=question.records_max, bytes_max=bytes_max, deadline_s=deadline_s)
-    rows = await _with_fates(reader, [row for rows in search.found.values() for row in rows])
+    rows = await _with_fates(admin, [row for rows in search.found.values() for row in rows])
     goes_on = {each: min(at, ranges[each].stop) for each, at in search.positions.items()}
     return Found(rows, goes_on, search.matched, search.undecoded)
 
 
 async def read_backwards(
-    reader: LogReader,
+    admin: Admin,
     logs: Logs,
     ranges: Mapping[TopicPartition, range],
     question: Question,
@@ -154,7 +154,7 @@ async def read_backwards(
         if not question.filter:
             starts = await logs.last_records(left, block, with_aborted=not question.committed)
             blocks |= {each: range(start, rest[each]) for each, start in starts.items()}
-        search = _Search(reader, question, blocks, floor=None if is_slow else begins)
+        search = _Search(admin, question, blocks, floor=None if is_slow else begins)
         began_s = time.monotonic()
         if block > 1:  # The first, shorter limit shows the size of a suitable block.
             search.decoding_s_max = LOOK_S if is_slow else LOOK_S / 4
@@ -178,7 +178,7 @@ async def read_backwards(
     for row in reversed(newest[question.records_max :]):  # These come again.
         rest[row.topic_partition] = row.record.offset + 1
     return Found(
-        await _with_fates(reader, chosen),
+        await _with_fates(admin, chosen),
         rest,
         len(chosen) if question.records_max else matched,
         [(each, offset) for each, offset in undecoded if offset >= rest[each]],
@@ -202,14 +202,14 @@ class _Search:
 
     def __init__(
         self,
-        reader: LogReader,
+        admin: Admin,
         question: Question,
         ranges: Mapping[TopicPartition, range],
         *,
         floor: Places | None = None,
     ) -> None:
         """With a ``floor``, begin with the whole batch that a range begins in, down to there."""
-        self._reader = reader
+        self._admin = admin
         self._question = question
         self._ends = {each: offsets.stop for each, offsets in ranges.items()}
         self._pacer = Pacer()
@@ -244,8 +244,11 @@ class _Search:
         self._records_max, self._deadline_s = records_max, deadline_s
         share_bytes, empty_fetches = FIRST_FETCH_BYTES, 0
         while left := self.left:
-            pieces = await self._reader.read(
-                left, committed=self._question.committed, partition_bytes_max=share_bytes
+            pieces = await read_pieces(
+                self._admin,
+                left,
+                committed=self._question.committed,
+                partition_bytes_max=share_bytes,
             )
             share_bytes = min(4 * share_bytes, PIECE_BYTES_MAX)
             for each, piece in pieces.items():
@@ -378,7 +381,7 @@ class _Search:
         return "open" if offset >= stable else _ENDED
 
 
-async def _with_fates(reader: LogReader, rows: Sequence[Row]) -> list[Row]:
+async def _with_fates(admin: Admin, rows: Sequence[Row]) -> list[Row]:
     """Find out which of these records are of aborted transactions.
 
     They are the ones that a ``read_committed`` fetch leaves out.
@@ -392,7 +395,7 @@ async def _with_fates(reader: LogReader, rows: Sequence[Row]) -> list[Row]:
     aborted: set[tuple[TopicPartition, int]] = set()
     while left:
         begins = {each: offsets[0] for each, offsets in left.items()}
-        for each, piece in (await reader.read(begins, committed=True)).items():
+        for each, piece in (await read_pieces(admin, begins, committed=True)).items():
             spans = [
                 range(batch.header.base_offset, batch.header.next_offset)
                 for batch in piece.batches

@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from ottla.client import Keys
+from ottla.client.admin.admin import Admin
+from ottla.client.admin.session import session_of
 from ottla.client.producer.producer import Producer
 from ottla.client.schemas.decoder import RecordDecoder
 from ottla.client.schemas.registry import SchemaRegistry
@@ -15,7 +17,6 @@ from ottla.console.checkup import Checkup
 from ottla.console.commands import program_for
 from ottla.console.forms import Forms
 from ottla.console.lag_trends import LagTrends
-from ottla.console.log_reader import LogReader
 from ottla.console.rates import Rates
 from ottla.console.topic_list import TopicList
 from ottla.console.worker import ConsoleWorker
@@ -79,7 +80,7 @@ class Viewer:
     """The connection of one user, and what has been read with that user's rights."""
 
     def __init__(
-        self, admin: LogReader, connect_worker: str, registry: SchemaRegistry, worker: ConsoleWorker
+        self, admin: Admin, connect_worker: str, registry: SchemaRegistry, worker: ConsoleWorker
     ) -> None:
         self.admin = admin
         self.registry = registry
@@ -138,7 +139,7 @@ class Clients:
     def cluster_id(self, user: Credentials) -> str:
         """Return the id of the cluster; empty while the user is not connected."""
         found = self._connected.get(user)
-        return "" if found is None else found.admin.cluster_id
+        return "" if found is None else session_of(found.admin).metadata.snapshot.cluster_id
 
     def producer(self, user: Credentials) -> Producer:
         """Return an unstarted producer that accepts any record, and creates no topic."""
@@ -155,7 +156,8 @@ class Clients:
 
     async def program(self, user: Credentials) -> list[str]:
         """Return ``ottla`` with the options that let the user reach this cluster."""
-        addresses = (await self.viewer(user)).admin.broker_addresses
+        brokers = session_of((await self.viewer(user)).admin).metadata.snapshot.brokers
+        addresses = [brokers[broker_id] for broker_id in sorted(brokers)]
         return program_for(addresses, user.username, self._reached().tls_arguments)
 
     async def other_registry_url(self) -> str:
@@ -177,7 +179,7 @@ class Clients:
                 f"{USERS_MAX} users are connected; use another broker's console"
             )
         registry = self._registry(user)
-        admin = LogReader(self._bootstrap(), **self._options(user))
+        admin = Admin(self._bootstrap(), **self._options(user))
         await admin.start()
         return Viewer(admin, self.connect_worker, registry, self.worker)
 

@@ -9,17 +9,17 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.partitioners import crc32_partitioner, partitioner_of
 from ottla.console.browsing import LOOK_S, PARTITIONS_READ_MAX, Question, Row, read_backwards
-from ottla.console.log_reader import LogReader
 from ottla.model.errors import TopicAuthorizationError
 from ottla.record.filters import RecordFilter
 
 SAMPLE_RECORDS: Final = 50
 
 
-async def partition_of(reader: LogReader, topic: str, key: bytes | None) -> int | None:
+async def partition_of(admin: Admin, topic: str, key: bytes | None) -> int | None:
     """Return the partition of the key's newest record, as far as a short search finds one.
 
     Otherwise use librdkafka's hash if the newest records follow it. ``None`` leaves the choice to
@@ -27,7 +27,7 @@ async def partition_of(reader: LogReader, topic: str, key: bytes | None) -> int 
     """
     if key is None:
         return None
-    logs = await Logs.of(reader, [topic])
+    logs = await Logs.of(admin, [topic])
     partitions = logs.partitions(topic)
     if not 1 < len(partitions) <= PARTITIONS_READ_MAX:
         return None
@@ -36,7 +36,7 @@ async def partition_of(reader: LogReader, topic: str, key: bytes | None) -> int 
     async def newest(wanted: RecordFilter, count: int) -> list[Row]:
         question = Question(wanted, records_max=count)
         deadline_s = time.monotonic() + LOOK_S
-        found = await read_backwards(reader, logs, bounds, question, deadline_s=deadline_s)
+        found = await read_backwards(admin, logs, bounds, question, deadline_s=deadline_s)
         return list(found.rows)
 
     try:

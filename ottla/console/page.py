@@ -12,6 +12,7 @@ from jinja2 import Environment
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
+from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import TopicDescription
 from ottla.client.schemas.errors import SchemaRegistryAccessError
 from ottla.config.points_in_time import timestamp_of
@@ -27,7 +28,6 @@ from ottla.console.forms import (
     fingerprint,
     with_tokens,
 )
-from ottla.console.log_reader import LogReader
 from ottla.console.pace import REFRESH_HEADER, Pacer
 from ottla.console.prefix import with_prefix
 from ottla.model.errors import InvalidRequestError, OttlaError
@@ -55,7 +55,7 @@ class Page:
         """Return the connection and the caches of the user."""
         return await self.clients.viewer(self.user)
 
-    async def admin(self) -> LogReader:
+    async def admin(self) -> Admin:
         """Return a client that acts as the user."""
         return (await self.viewer()).admin
 

@@ -13,7 +13,6 @@ from ottla.client.schemas.decoder import Decoded
 from ottla.console.browsing import Question, Row, read_forwards
 from ottla.console.commands import consume_record
 from ottla.console.key_partition import partition_of
-from ottla.console.log_reader import LogReader
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
 from ottla.console.text import Shown, form_of, shown_as
@@ -172,9 +171,9 @@ def _place(page: Page) -> tuple[TopicPartition, int]:
     return TopicPartition(page.path("topic"), partition), offset
 
 
-async def _record_at(reader: LogReader, partition: TopicPartition, offset: int) -> Row:
+async def _record_at(admin: Admin, partition: TopicPartition, offset: int) -> Row:
     ranges = {partition: range(offset, offset + 1)}
-    found = await read_forwards(reader, ranges, Question(records_max=1), deadline_s=0)  # one batch
+    found = await read_forwards(admin, ranges, Question(records_max=1), deadline_s=0)  # one batch
     if not found.rows:
         raise OffsetOutOfRangeError(
             f"there is no record at offset {offset} of {partition}: it was deleted, "

@@ -15,6 +15,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from ottla.client.admin.admin import Admin
 from ottla.console.browsing import (
     LOOK_S,
     Found,
@@ -25,7 +26,6 @@ from ottla.console.browsing import (
     read_forwards,
 )
 from ottla.console.decoding import Decoding
-from ottla.console.log_reader import LogReader
 from ottla.console.page import Page, places_in, places_text
 from ottla.console.selection import Selection
 from ottla.model.ids import TopicPartition
@@ -38,11 +38,9 @@ Ranges = Mapping[TopicPartition, range]
 class Search:
     """Continues from the positions and counts in a request's address."""
 
-    def __init__(
-        self, page: Page, selection: Selection, reader: LogReader, decoding: Decoding
-    ) -> None:
+    def __init__(self, page: Page, selection: Selection, admin: Admin, decoding: Decoding) -> None:
         topic = selection.topic.name
-        self._selection, self._reader, self._decoding = selection, reader, decoding
+        self._selection, self._admin, self._decoding = selection, admin, decoding
         self._is_forwards = bool(selection.asked["from"])
         self._deadline_s = time.monotonic() + LOOK_S
         self.after = places_in(page.asked("after"), topic)
@@ -120,12 +118,12 @@ class Search:
         self.searched += before - self.uncounted
 
     async def _read(self, places: Places, rows_max: int) -> Found:
-        selection, reader, ranges = self._selection, self._reader, self._rest(places)
+        selection, admin, ranges = self._selection, self._admin, self._rest(places)
         question = Question(selection.wanted, selection.committed, rows_max, self._decoding)
         if self._is_forwards:
-            return await read_forwards(reader, ranges, question, deadline_s=self._deadline_s)
+            return await read_forwards(admin, ranges, question, deadline_s=self._deadline_s)
         return await read_backwards(
-            reader, selection.logs, ranges, question, deadline_s=self._deadline_s
+            admin, selection.logs, ranges, question, deadline_s=self._deadline_s
         )
 
     def _rest(self, places: Places) -> Ranges:

@@ -13,12 +13,12 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.client import NewTopic, Producer, TopicPartition
+from ottla.client.admin.admin import Admin
 from ottla.client.schemas.decoder import DecodedRecord
 from ottla.client.schemas.record_files import COLUMNS_MAX, JsonLinesFile
 from ottla.console.application import console
 from ottla.console.clients import Reach
 from ottla.console.download import DOWNLOADS_MAX, _gather
-from ottla.console.log_reader import LogReader
 from ottla.model.errors import OffsetOutOfRangeError
 from tests.console.browser import visit
 
@@ -224,7 +224,7 @@ async def test_records_that_are_deleted_during_a_download_are_an_error(site):
     async def delete():
         await site.admin.delete_records({TopicPartition(topic, 0): 1})
 
-    async with LogReader(site.address) as reader:
+    async with Admin(site.address) as reader:
         with pytest.raises(OffsetOutOfRangeError, match="before offset 1 were deleted"):
             await _gather(InterruptedPage(reader, topic, delete), JsonLinesFile(io.BytesIO()))
 
@@ -236,7 +236,7 @@ async def test_topic_that_is_recreated_during_a_download_is_an_error(site):
         await site.admin.delete_topics([topic])
         await site.admin.create_topics([NewTopic(topic, 1)])
 
-    async with LogReader(site.address) as reader:
+    async with Admin(site.address) as reader:
         with pytest.raises(OffsetOutOfRangeError, match="was recreated"):
             await _gather(InterruptedPage(reader, topic, recreate), JsonLinesFile(io.BytesIO()))
 

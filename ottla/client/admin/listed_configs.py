@@ -1,20 +1,26 @@
-"""Reads the settings of topics from a list, of which any may have been deleted since."""
+"""Reads the settings of listed topics or brokers, of which any may be gone by now."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from typing import Final
 
+from ottla.client.admin.logs import RESPONSE_TIMEOUT_MS
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import ConfigEntry, ConfigResource
 from ottla.model.errors import (
     OttlaError,
+    RequestTimedOutError,
     ResourceNotFoundError,
     Result,
     UnknownTopicOrPartitionError,
 )
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
+from ottla.runtime.bounded_map import for_each
+
+BROKERS_AT_ONCE: Final = 16
 
 _DELETED: Final[tuple[type[OttlaError], ...]] = (
     UnknownTopicOrPartitionError,
@@ -56,3 +62,21 @@ async def configs_or_errors(
                 raise
             found[some[0]] = error
     return {each: result for each, result in found.items() if not isinstance(result, _DELETED)}
+
+
+async def configs_of_brokers(
+    admin: TopicAdmin, brokers: Sequence[int], *, keys: Sequence[str] = ()
+) -> dict[int, Result[list[ConfigEntry]]]:
+    """Return the settings or the error of each broker, without waiting long for one that hangs."""
+
+    async def ask(broker_id: int) -> Result[list[ConfigEntry]]:
+        resource = ConfigResource.broker(broker_id)
+        try:
+            async with asyncio.timeout(RESPONSE_TIMEOUT_MS / 1000):
+                return (await admin.describe_configs([resource], keys=keys))[resource]
+        except TimeoutError:
+            return RequestTimedOutError(f"broker {broker_id} does not respond")
+        except OttlaError as error:
+            return error
+
+    return dict(zip(brokers, await for_each(brokers, ask, at_once=BROKERS_AT_ONCE), strict=True))

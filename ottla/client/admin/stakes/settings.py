@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.listed_configs import configs_or_errors
-from ottla.client.admin.logs import RESPONSE_TIMEOUT_MS
+from ottla.client.admin.listed_configs import BROKERS_AT_ONCE, configs_of_brokers, configs_or_errors
 from ottla.client.admin.stakes import group_settings
 from ottla.client.admin.stakes.topic_records import stakes_of
 from ottla.client.admin.stakes.topic_risks import KEYS, MIN_INSYNC, Risk, Settings, risks_of
@@ -29,8 +27,6 @@ from ottla.model.administration import (
 from ottla.model.errors import (
     InvalidConfigError,
     OttlaError,
-    RequestTimedOutError,
-    Result,
     UnsupportedVersionError,
 )
 from ottla.model.topic_names import INTERNAL_TOPICS
@@ -40,7 +36,6 @@ from ottla.runtime.bounded_map import for_each
 Values: TypeAlias = Mapping[str, str | None]
 """New values by key; ``None`` removes a setting."""
 
-BROKERS_AT_ONCE: Final = 16
 
 _DEFAULT_OF: Final = {key: TOPIC_SETTINGS[key].synonym for key in KEYS if key in TOPIC_SETTINGS}
 _BROKER_KEYS: Final = (*_DEFAULT_OF.values(), RESUME_ROW.key)
@@ -158,18 +153,7 @@ async def _of_brokers(admin: Admin, resource: ConfigResource, values: Values) ->
 
 async def _settings_of(admin: Admin, brokers: Sequence[int]) -> dict[int, list[ConfigEntry]]:
     """Return the settings of the brokers that respond; raises if none does."""
-
-    async def ask(broker_id: int) -> Result[list[ConfigEntry]]:
-        resource = ConfigResource.broker(broker_id)
-        try:
-            async with asyncio.timeout(RESPONSE_TIMEOUT_MS / 1000):
-                return (await admin.describe_configs([resource], keys=_BROKER_KEYS))[resource]
-        except TimeoutError:
-            return RequestTimedOutError(f"broker {broker_id} does not respond")
-        except OttlaError as error:
-            return error
-
-    results = dict(zip(brokers, await for_each(brokers, ask, at_once=BROKERS_AT_ONCE), strict=True))
+    results = await configs_of_brokers(admin, brokers, keys=_BROKER_KEYS)
     if found := {at: each for at, each in results.items() if not isinstance(each, OttlaError)}:
         return found
     raise next(each for each in results.values() if isinstance(each, OttlaError))
