@@ -18,6 +18,7 @@ def test_seeds_pass_with_erased_records_dead_letters_and_restores():
     for seed in range(1, 11):
         outcome = run_seed(seed, ERASURE)
         assert outcome.violation is None, seed
+        assert outcome.acknowledged, seed
         counts += outcome.counts
         if all(counts[each] for each in EVIDENCE):
             return

@@ -39,6 +39,12 @@ class History:
         self.partitions: dict[TopicPartition, PartitionHistory] = {}
         self.transactions = Transactions()
         self.digest = 0
+        self._separate: list[History] = []
+
+    def separate(self) -> History:
+        """Return a history for a client that checks its own records; here they are only counted."""
+        self._separate.append(history := History())
+        return history
 
     def of(self, topic_partition: TopicPartition) -> PartitionHistory:
         """Return the history of a partition."""
@@ -47,7 +53,8 @@ class History:
     @property
     def acknowledged(self) -> int:
         """How many records were acknowledged by all."""
-        return sum(len(partition.acknowledged) for partition in self.partitions.values())
+        own = sum(len(partition.acknowledged) for partition in self.partitions.values())
+        return own + sum(each.acknowledged for each in self._separate)
 
     def acknowledge(
         self, topic_partition: TopicPartition, value: bytes, offset: Offset, *, by_all: bool

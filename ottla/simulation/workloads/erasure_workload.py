@@ -202,9 +202,10 @@ class ErasureWorkload:
         """Retries and transactions have worked across the gaps."""
         values = self._values()
         for writer in self._writers:
-            for value, place in writer.acknowledged.items():
-                if values.get(place) != value:
-                    raise Violation("NoLostWrite", f"{value!r} was acknowledged at {place}")
+            for partition, history in writer.history.partitions.items():
+                for value, offset in history.acknowledged.items():
+                    if values.get(place := (partition, offset)) != value:
+                        raise Violation("NoLostWrite", f"{value!r} was acknowledged at {place}")
         for value, copies in Counter(values.values()).items():
             if copies > 1 and not self._judge.sent[value].is_scheduled:
                 raise Violation("NoDuplicate", f"{value!r} was committed {copies} times")

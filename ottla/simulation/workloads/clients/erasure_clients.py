@@ -20,7 +20,6 @@ from ottla.record.builder import BatchBuilder
 from ottla.record.key_hash import partition_for_key
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.checks.erasures import Erasures, records_in, value_of
-from ottla.simulation.checks.history import History
 from ottla.simulation.checks.transactions import Transaction
 from ottla.simulation.machines.process import Process
 from ottla.simulation.workloads.clients.applications import CoroutineClient
@@ -106,7 +105,7 @@ class Writer(PeopleClient):
     def __init__(self, site: Site, plan: Plan, judge: Erasures) -> None:
         super().__init__(site, plan, judge)
         self._sequences: Counter[TopicPartition] = Counter()
-        self.acknowledged: dict[bytes, tuple[TopicPartition, int]] = {}
+        self.history = site.history.separate()
         self.scheduled: list[bytes] = []
 
     async def step(self) -> None:
@@ -119,7 +118,8 @@ class Writer(PeopleClient):
             for value in values:
                 self.append(builder, value)
             offset = await self._send(partition, builder)
-            self.acknowledged |= {it: (partition, at) for at, it in enumerate(values, offset)}
+            for at, value in enumerate(values, offset):
+                self.history.acknowledge(partition, value, Offset(at), by_all=True)
 
     async def _schedule(self) -> None:
         if self._image.partition(_SCHEDULE) is None:
@@ -173,7 +173,7 @@ class TransactionWriter(PeopleClient):
 
     def __init__(self, site: Site, plan: Plan, judge: Erasures) -> None:
         super().__init__(site, plan, judge)
-        self.history = History()
+        self.history = site.history.separate()
         self._is_second = self.world.chance(1 / 2)
         self._producer: TransactionalProducer | None = None
 
