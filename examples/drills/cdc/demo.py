@@ -170,6 +170,14 @@ async def run(
     return not wrong and not repeated
 
 
+async def wait_for_copy(cluster: ClusterProcesses, database: Database) -> None:
+    """Wait until the connector has copied the table again."""
+    copy = Copy()
+    reading = asyncio.create_task(copy.read(cluster.bootstrap))
+    await copy.becomes(table(database))
+    reading.cancel()
+
+
 def readers_agree(cluster: ClusterProcesses, database: Database) -> bool:
     """Return whether a Kafka client and ``ottla sql`` see what the table has."""
     right = deletions_are_tombstones(database, cluster.kafka_bootstrap, TOPIC, say)
@@ -195,10 +203,9 @@ def main() -> int:
             subprocess.run([*OTTLA, *add, "--wait"], env=environment, check=True)
             right = asyncio.run(run(cluster, database, environment, 3 if quick else 10))
             right &= readers_agree(cluster, database)
-            say("truncating the table, restoring most of its rows, and taking a snapshot")
+            say("truncating the table, and restoring most of its rows")
             database.run(TRUNCATE)
-            snapshot = ["connect", "snapshot", "shop", "--table", "items"]
-            subprocess.run([*OTTLA, *snapshot], env=environment, check=True)
+            asyncio.run(wait_for_copy(cluster, database))
             right &= readers_agree(cluster, database)
     except (NotAvailableError, SetupFailedError) as error:
         return status_of(error)
