@@ -34,8 +34,7 @@ from compat.verdict import NotAvailableError, SetupFailedError, conclude
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 REQUIREMENTS: Final = ROOT / "compat" / "requirements"
-CACHE: Final = Path(os.environ.pop("OTTLA_COMPAT_CACHE", ROOT / ".compat"))
-"""Brokers started from here would take the variable for a setting."""
+CACHE: Final = Path(os.environ.get("COMPAT_CACHE", ROOT / ".compat"))
 
 KAFKA_PYTHON_VERSION: Final = "3.0.12"
 KAFKA_JAVASCRIPT_VERSION: Final = "1.10.1"
