@@ -20,7 +20,7 @@ from time import thread_time_ns
 from typing import Final
 
 from ottla.__main__ import main
-from ottla.broker import wiring
+from ottla.broker import service_wiring
 from ottla.cluster.api.services import PartitionToAppend, PendingProduce, ProduceService, Services
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.service import authorized
@@ -81,7 +81,7 @@ def _run() -> None:
         checked = authorized(replace(services, produce=behind), authorizer, **options)
         return replace(checked, produce=_InFront(checked.produce, behind, counters))
 
-    wiring.authorized = timed
+    service_wiring.authorized = timed
     main()
 
 

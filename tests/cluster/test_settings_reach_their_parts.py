@@ -18,7 +18,8 @@ from ottla.broker.degradation_parts import DegradationParts
 from ottla.broker.delivery_parts import wire_delivery
 from ottla.broker.grpc_servers import grpc_servers
 from ottla.broker.lifecycle import Broker
-from ottla.broker.wiring import BrokerParts, services
+from ottla.broker.service_wiring import services
+from ottla.broker.wiring import BrokerParts
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
 from ottla.config.broker_setting import Section
 from ottla.config.settings import SETTINGS
