@@ -62,15 +62,7 @@ def services(
     topics = ThrottledTopicsService(coordinators.topics, quotas, control.metadata)
     served = Services(
         produce=_produce(parts, config, authorizer, clock),
-        fetch=BrokerFetchService(
-            parts.replicas,
-            reads=parts.waiters.reads,
-            readers=parts.readers,
-            clock=clock,
-            gate=gate,
-            replicas=ReadReplicas(control.metadata, broker_id=parts.broker_id),
-            holds_lease=lambda: control.lease.is_held,
-        ),
+        fetch=_fetch(parts, gate, clock),
         offsets=_offsets(parts, clock),
         producer_ids=coordinators.producer_ids,
         topics=topics,
@@ -138,6 +130,19 @@ def _produce(
     from ottla.cluster.serving.services.traced import TracedProduceService  # noqa: PLC0415 -- an extra
 
     return TracedProduceService(produce, tracer, broker_id=parts.broker_id)
+
+
+def _fetch(parts: BrokerParts, gate: Gate, clock: BrokerClock) -> BrokerFetchService:
+    control = parts.control
+    return BrokerFetchService(
+        parts.replicas,
+        reads=parts.waiters.reads,
+        readers=parts.readers,
+        clock=clock,
+        gate=gate,
+        replicas=ReadReplicas(control.metadata, broker_id=parts.broker_id),
+        holds_lease=lambda: control.lease.is_held,
+    )
 
 
 def _cluster(
