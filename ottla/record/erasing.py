@@ -34,7 +34,7 @@ from ottla.record.compression import Buffer
 from ottla.record.keys import record_ends, scan_keys, stand_in, timestamp_deltas
 from ottla.record.records import Record, iterate_records, record_bytes
 from ottla.record.rewriting import with_records, without_records
-from ottla.record.scheduled_records import payload_of
+from ottla.record.scheduled_records import due_ms_of, payload_of
 from ottla.record.varint import encode, read_varint, read_varlong
 
 _HINT_BYTES: Final = 2
@@ -62,6 +62,7 @@ class _Rule(NamedTuple):
     topic: TopicReach
     reach: PartitionReach
     digests: frozenset[bytes]
+    takes_due: bool
 
     @property
     def leaves_tombstones(self) -> bool:
@@ -143,22 +144,38 @@ class _Rule(NamedTuple):
         )
 
     def _matches_scheduled(self, record: Record) -> bool:
-        """A scheduled record has no offset or timestamp yet, so only its key can match."""
-        payload = payload_of(record.value) if self.digests else None
+        """A scheduled record has no offset or timestamp yet, so a range cannot select it."""
+        is_selectable = self.digests or (self.takes_due and self._was_due(record))
+        payload = payload_of(record.value) if is_selectable else None
         return (
             payload is not None
             and any(each.topic_id.bytes == payload.topic_id for each in self.erasure.named_topics)
             and self._has_key(payload.key)
         )
 
+    def _was_due(self, record: Record) -> bool:
+        due_ms = due_ms_of(record.value)
+        return due_ms is not None and due_ms <= self.erasure.requested_at_ms
+
 
 class Eraser:
     """Applies erasures to the batches of one partition, in any order."""
 
-    def __init__(self, erasures: Iterable[Erasure], topic_id: TopicId, partition: int) -> None:
-        """Erasures of other partitions are ignored."""
+    def __init__(
+        self,
+        erasures: Iterable[Erasure],
+        topic_id: TopicId,
+        partition: int,
+        *,
+        takes_due: bool = False,
+    ) -> None:
+        """Erasures of other partitions are ignored.
+
+        With ``takes_due``, a range erases all scheduled records for its topics that were due when
+        it was requested, because any of them may have been delivered into it.
+        """
         self._rules = [
-            _Rule(erasure, topic, reach, _split(erasure.key_digests))
+            _Rule(erasure, topic, reach, _split(erasure.key_digests), takes_due)
             for erasure in erasures
             for topic, reach in erasure.reaches(topic_id, partition)
         ]

@@ -4,10 +4,11 @@ from itertools import count
 
 import pytest
 
-from ottla.model.erasures import Erasure, PartitionReach, TopicReach
+from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import RecordBatch
 from ottla.record.erasing import key_digests
+from ottla.record.scheduled_records import Payload, stored_value
 from ottla.simulation.machines.disk import SimulatedCrash
 from tests.batches import batch
 from tests.storage.data_directories import (
@@ -34,14 +35,19 @@ def erasure(*, end=20, epoch=0, topic_id=TOPIC, keys=(b"ann",), name="e"):
     return Erasure(erasure_id=name, topics=topics, salt=SALT, key_digests=key_digests(keys, SALT))
 
 
-def with_kept(keep=lambda manager: manager.replace_damaged(WEB)):
+def person(number):
+    key, value = (b"bob", b"other-%02d") if number % 2 else (b"ann", b"secret-%02d")
+    return key, value % number
+
+
+def with_kept(keep=lambda manager: manager.replace_damaged(WEB), record=person):
     """Return a disk with a kept directory, in which every other record is Ann's."""
     disk = new_disk()
     manager = started(disk)
     log = manager.create(WEB, TOPIC, CONFIG, wall_ms=WALL_MS)
     for number in range(20):
-        key, value = (b"bob", b"other-%02d") if number % 2 else (b"ann", b"secret-%02d")
-        content = RecordBatch.at(batch(value % number, key=key, timestamp_ms=WALL_MS))
+        key, value = record(number)
+        content = RecordBatch.at(batch(value, key=key, timestamp_ms=WALL_MS))
         log.append([content], leader_epoch=LeaderEpoch(0), now_ms=WALL_MS)
     stop(manager, web=20)
     manager = started(disk)
@@ -122,6 +128,25 @@ def test_records_after_the_request_stay_but_not_those_of_a_deposed_leader():
     assert values_in(disk, path) == OTHERS | {b"secret-18"}
 
     erase(manager, erasure(end=18, epoch=1, name="under the next leader"))
+    assert values_in(disk, path) == OTHERS
+
+
+def test_range_erases_only_the_scheduled_records_that_were_due_for_its_topic():
+    def scheduled(number):
+        key, value = person(number)
+        target = TOPIC if number % 4 == 1 else OTHER_TOPIC
+        due_ms = WALL_MS + 1 if number % 4 == 3 else WALL_MS
+        return b"id-%d" % number, stored_value(due_ms, Payload(target.bytes, None, key, value, []))
+
+    disk, manager, path = with_kept(record=scheduled)
+    partitions = (PartitionReach(partition=0, leader_epoch=0, end_offset=20),)
+    topics = (
+        TopicReach(topic_id=OTHER_TOPIC, name="jobs", partitions=partitions),
+        TopicReach(topic_id=TOPIC, name="web", partitions=partitions, kind=ReachKind.SCHEDULED),
+    )
+
+    erase(manager, Erasure(erasure_id="e", topics=topics, requested_at_ms=WALL_MS))
+
     assert values_in(disk, path) == OTHERS
 
 

@@ -40,8 +40,9 @@ _STEP_BYTES: Final = MIB
 
 
 def kept_eraser(erasures: Sequence[Erasure], topic_id: TopicId, partition: int) -> Eraser:
-    """Return the filter for a kept directory of a partition."""
-    return Eraser([*erasures, *map(_for_earlier_epochs, erasures)], topic_id, partition)
+    """Return the filter for a kept directory, from which no compaction removes what was due."""
+    widened = [*erasures, *map(_for_earlier_epochs, erasures)]
+    return Eraser(widened, topic_id, partition, takes_due=True)
 
 
 def _for_earlier_epochs(erasure: Erasure) -> Erasure:
