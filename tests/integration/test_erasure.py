@@ -101,6 +101,23 @@ def test_archived_records_are_counted_and_leave_the_store(tmp_path):
         assert [each["offset"] for each in records_of(cluster.bootstrap, "events")] == [1]
 
 
+def test_restore_learns_of_an_erasure_from_the_lost_clusters_archive(tmp_path):
+    store, backups, restored = tmp_path / "store", tmp_path / "backups", tmp_path / "restored"
+    with cluster_in(tmp_path / "data", store) as cluster:
+        with Admin(cluster.bootstrap) as admin, Producer(cluster.bootstrap) as producer:
+            admin.create_topics([NewTopic("events", 1, 1, ARCHIVED)])
+            producer.send("events", VALUE.encode(), key=KEY.encode())
+            producer.send_and_wait("events", b"other", key=b"bob")
+            run_ottla("backup", "create", backups, "--bootstrap", cluster.bootstrap)
+            admin.erase(["events"], keys=[KEY])
+        wait_until(lambda: any(store.rglob("*.erasures")))
+
+    run_ottla("restore", backups, "--data", restored, "--archive", store, "--yes")
+
+    with cluster_in(restored, store) as cluster:
+        assert [each["offset"] for each in records_of(cluster.bootstrap, "events")] == [1]
+
+
 class Topic:
     def __init__(self, broker):
         self.bootstrap = broker.grpc
