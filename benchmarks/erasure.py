@@ -5,7 +5,8 @@
 Three brokers have three replicas of each partition, and archive to a directory. The newer half of
 the topic is also on their disks. The key is spread over its whole partition, so every segment and
 chunk of that partition is rewritten, and all others are searched. For comparison, the brokers then
-compact a topic with a tenth of the size. The run needs up to 4.5 times its size of free space.
+compact a topic with a tenth of the size, which has each key twice, as when compaction begins by
+default. The run needs up to 4.5 times its size of free space.
 """
 
 from __future__ import annotations
@@ -71,14 +72,14 @@ def _wait(condition: Callable[[], object], what: str) -> None:
         raise BenchmarkError(f"waited {PATIENCE_S} s in vain until {what}")
 
 
-def _fill(cluster: ClusterProcesses, topic: str, size_bytes: int, prefix: bytes) -> None:
+def _fill(cluster: ClusterProcesses, topic: str, size_bytes: int, prefix: bytes, keys: int) -> None:
     settings = {"bootstrap.servers": cluster.kafka_bootstrap, "enable.idempotence": True}
     errors: list[object] = []
     reports = {"delivery.report.only.error": True, "on_delivery": lambda it, _: errors.append(it)}
     producer = confluent_kafka.Producer(settings | reports | {"linger.ms": 20})
     value = os.urandom(RECORD_BYTES)
     for number in range(size_bytes // RECORD_BYTES):
-        producer.produce(topic, value, b"%b-%06d" % (prefix, number % KEYS))
+        producer.produce(topic, value, b"%b-%06d" % (prefix, number % keys))
         if number % 20_000 == 0:
             producer.flush()
     producer.flush()
@@ -167,8 +168,8 @@ def measure(home: Path, size_bytes: int) -> Iterator[Figure]:
             return sum(each.size_bytes for each in _replicas(admin, "events")) / 3
 
         _create_topics(admin, size_bytes)
-        _fill(cluster, "table", size_bytes // 10, b"account")
-        _fill(cluster, "events", size_bytes, b"customer")
+        _fill(cluster, "table", size_bytes // 10, b"account", size_bytes // 20 // RECORD_BYTES)
+        _fill(cluster, "events", size_bytes, b"customer", KEYS)
         _wait(
             lambda: (
                 not any(it.archive.waiting_bytes for it in _replicas(admin, "events") if it.archive)
