@@ -198,7 +198,8 @@ class PartitionImage:
 
     def spares_demoted(self, healthy: frozenset[BrokerId], min_insync_replicas: int) -> bool:
         """Return whether enough ``healthy`` brokers are in sync to do without demoted ones."""
-        return self.commits_with(healthy, max(min_insync_replicas, REPLICAS_IN_SYNC_FOR_FAILOVER))
+        needed = min(max(min_insync_replicas, REPLICAS_IN_SYNC_FOR_FAILOVER), len(self.replicas))
+        return len(healthy.intersection(self.in_sync_replicas)) >= needed
 
 
 class QuotaEntity(NamedTuple):

@@ -51,6 +51,14 @@ def test_a_demotion_leaves_two_in_sync_and_the_minimum(replicas, minimum, after)
     assert state_of(metadata) == after
 
 
+def test_a_demotion_leaves_two_in_sync_while_a_single_replica_gets_more():
+    metadata = cluster(2)
+    metadata.reassign("web", 1, 2, 3)
+    metadata.propose("web", 1, 2)
+    metadata.demote(2)
+    assert state_of(metadata) == (1, {1, 2})
+
+
 def test_a_demoted_broker_is_not_kept_in_sync_at_its_leaders_request():
     metadata = cluster()
     metadata.demote(3)
