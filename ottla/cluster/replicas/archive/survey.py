@@ -270,7 +270,8 @@ class Survey:
     async def _newest_root(self, listed: Sequence[Listed], new_from: int) -> ArchiveEntry | None:
         """Only a root has fewer entries than a full page; an attempt writes it last.
 
-        Several attempts can have one version. The root that reaches furthest has their records.
+        Several attempts can have one version. The root that reaches furthest has their records,
+        unless it is of a failed attempt whose chunks are being deleted.
         """
         pages = [each for each in listed if each.name.endswith(".page")]
         roots: list[ArchiveEntry] = []
@@ -287,7 +288,20 @@ class Survey:
                     self._misstating.add(each.name)
                 else:
                     roots.append(encode_page(each.name, entries)[0])
+        if len(roots) > 1:
+            common = range(new_from, min(each.end_offset for each in roots))
+            missing = {each: await self._missing_count(each, common) for each in roots}
+            roots = [each for each in roots if missing[each] == min(missing.values())]
         return max(roots, key=attrgetter("end_offset"), default=None)
+
+    async def _missing_count(self, root: ArchiveEntry, offsets: range) -> int:
+        """Return for how many of these offsets the store lacks the chunk that a root names."""
+        stored = {each.name for each in await self.listed(range(_END))}
+        archive = Archive(
+            start_offset=Offset(offsets.start), end_offset=Offset(root.end_offset), manifest=root
+        )
+        chunks = [each async for each in self.chunks(archive)] if offsets else []
+        return sum(len(each.within(offsets)) for each in chunks if each.name not in stored)
 
     async def _is_misstated(self, entry: ArchiveEntry) -> bool:
         """Whether a valid chunk differs from its entry in one respect, so the page is damaged."""

@@ -163,6 +163,20 @@ async def test_retry_after_a_deletion_is_restored_without_its_root(web):
     assert await restored_after_a_deletion(web, 2) == retry
 
 
+async def test_half_deleted_longer_attempt_does_not_hide_an_intact_retry(web):
+    web.page(web.chunk(0, 2), web.lose(web.chunk(2, 6)))
+    web.page(*(retry := [web.chunk(0, 2), web.chunk(2, 4)]))
+
+    assert await restored_after_a_deletion(web, 0) == retry
+
+
+async def test_lost_chunk_after_the_end_of_a_shorter_attempt_is_named(web):
+    web.page(web.chunk(0, 2))
+    web.page(*(retry := [web.chunk(0, 2), web.lose(web.chunk(2, 4))]))
+
+    assert await restored_after_a_deletion(web, 0) == retry
+
+
 async def test_chunks_of_another_size_or_offset_are_not_read_as_spares(web):
     chunk, *_ = web.lose(web.chunk(0, 1)), web.chunk(0, 2), web.chunk(1, 2)
     found = await web.inspect(web.page(chunk))
