@@ -18,6 +18,7 @@ from ottla.grpc_api.backups import BackupsServicer
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.cluster import ClusterServicer
 from ottla.grpc_api.configs import ConfigsServicer
+from ottla.grpc_api.erasures import ErasuresServicer
 from ottla.grpc_api.groups import GroupsServicer
 from ottla.grpc_api.keys import KeysServicer
 from ottla.grpc_api.log import LogServicer
@@ -47,6 +48,7 @@ def for_admin_clients(
 ) -> Sequence[Callable[[Any], None]]:
     """Return functions that add the services to a server."""
     assert services.backups is not None
+    assert services.erasures is not None
     assert services.keys is not None
     return (
         lambda server: add_LogServicer_to_server(LogServicer(services, clock, calls), server),
@@ -58,6 +60,7 @@ def for_admin_clients(
         partial(add_TransactionsServicer_to_server, TransactionsServicer(services, calls)),
         KeysServicer(services.keys, calls).add_to,
         BackupsServicer(services.backups, calls).add_to,
+        ErasuresServicer(services.erasures, calls).add_to,
         lambda server: add_ShareGroupsServicer_to_server(
             ShareGroupsServicer(services, clock, calls), server
         ),
