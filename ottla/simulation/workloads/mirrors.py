@@ -215,9 +215,11 @@ class MirrorWorkload:
         offsets: set[int] = set()
         for batch in (each for each in copied if each.header.record_count):
             original, records = originals.get(batch.header.base_offset), [*iterate_records(batch)]
+            # The source's archive leaves out the deleted records of a batch.
+            may_be_thinned = source.is_compacted or batch.header.base_offset < source.deleted_to
             if original is None or not (
                 set(records) <= set(iterate_records(original))
-                if source.is_compacted
+                if may_be_thinned
                 else batch.records == original.records and records == [*iterate_records(original)]
             ):
                 raise Violation("CopyIsTheSource", f"{copy} has {records}, not {original}")
