@@ -66,6 +66,8 @@ class Lifetimes:
         self._group_configs: Mapping[str, Mapping[str, str]] = {}
         self._retention_ms: dict[str, float] = {}
         """The shortest that each topic has had, because a broker may apply a change late."""
+        self._tombstone_ms: dict[str, float] = {}
+        """The shortest too, because a longer time brings no tombstone back."""
 
     def image_changed(self, image: ClusterImage) -> None:
         """Learn the settings of the topics."""
@@ -75,6 +77,8 @@ class Lifetimes:
                 self._configs[name] = topic.configs
                 earlier_ms = self._retention_ms.get(name, inf)
                 self._retention_ms[name] = min(earlier_ms, retention_ms(topic.configs))
+                tombstone_ms = int(topic.configs.get("delete.retention.ms", DAY_MS))
+                self._tombstone_ms[name] = min(self._tombstone_ms.get(name, inf), tombstone_ms)
 
     def check_start(self, ledger: Ledger, start_offset: Offset, where: str) -> None:
         """Check the records before a replica's start, except those that a client has deleted."""
@@ -107,7 +111,7 @@ class Lifetimes:
         if configs is None:
             return
         latest_ms = true_ms(self._world) + deletion_tolerance_ms(self._world)
-        tombstone_ms = int(configs.get("delete.retention.ms", DAY_MS))
+        tombstone_ms = self._tombstone_ms[ledger.topic_partition.topic]
         needed = [
             it for it in ledger.table.tombstones if it.timestamp_ms + tombstone_ms > latest_ms
         ]

@@ -39,9 +39,18 @@ from ottla.mirror.source import (
     SourceSetting,
     SourceTopic,
 )
+from ottla.mirror.status import MISSED_TOMBSTONES
 from ottla.mirror.target import Target
-from ottla.model.errors import GroupIdNotFoundError, OttlaError, Result, TopicAlreadyExistsError
+from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.errors import (
+    GroupIdNotFoundError,
+    OttlaError,
+    Result,
+    TopicAlreadyExistsError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import Offset, TopicPartition
+from ottla.simulation.checks.lifetimes import DAY_MS
 from ottla.simulation.checks.watcher import REUSED_NAME
 from ottla.simulation.workloads.clients.admin_client import SimulatedAdmin
 from ottla.simulation.workloads.clients.applications import CoroutineClient
@@ -298,6 +307,8 @@ class _Operator(_Person):
         if found := re.search(r"topic delete (\S+)`", text):
             await self._admin.delete_topics([found[1]])
             counts["topics of the same name"] += 1
+        if text == f"{REUSED_NAME}: {MISSED_TOMBSTONES}":
+            await self._copy_again()
         if not (found := re.match(r"group (\S+) (has|reads) ", text)):
             return
         if (role := Role(found[1])) in _BLAMELESS:
@@ -314,6 +325,21 @@ class _Operator(_Person):
         elif "a --group that also matches it" in text:
             migration.options = Options(groups=(*migration.options.groups, role.value))
             counts["omitted groups"] += 1
+
+    async def _copy_again(self) -> None:
+        """Keep the source's tombstones, and delete the copy, with the offsets of moved groups."""
+        migration = self._migration
+        source = ConfigResource.topic(migration.renamed.removeprefix(COPY_PREFIX))
+        longer = ConfigChange("delete.retention.ms", str(DAY_MS))
+        await self._admin.alter_configs({source: [longer]})
+        if migration.copy.topic == REUSED_NAME:
+            migration.own_offset = None
+        await self._repeat(self._delete_copy)
+        self.world.counts["copies that missed tombstones"] += 1
+
+    async def _delete_copy(self) -> None:
+        with suppress(UnknownTopicOrPartitionError):
+            await self._admin.delete_topics([REUSED_NAME])
 
     async def _judge(self) -> None:
         migration = self._migration
