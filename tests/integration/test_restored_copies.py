@@ -125,7 +125,7 @@ def test_records_that_a_leader_lost_unnoticed_are_kept_where_they_are_left(tmp_p
         with urllib.request.urlopen(f"{cluster.brokers[0].http_url}/metrics") as response:
             assert b"ottla_kept_truncations 1.0" in response.read()
         status = run_ottla("cluster", "status", "--bootstrap", cluster.bootstrap)
-        size_bytes = sum(file.stat().st_size for file in kept.iterdir())
+        size_bytes = sum(file.stat().st_size for file in kept.glob("*.log"))
         assert f"kept\tweb-0\t0\t15\t{size_bytes}\t{kept}\n" in status.stdout
         dumped = run_ottla("log", "dump", "--records", kept)
         assert all(f'"{number}"' in dumped.stdout for number in range(15, 20)), dumped.stdout
