@@ -21,6 +21,7 @@ from ottla.cluster.api.services import (
     SpecialPosition,
 )
 from ottla.config.topic_settings import TOPIC_SETTINGS
+from ottla.controller.requests import NewTopic
 from ottla.mirror.source import (
     Aborted,
     Bounds,
@@ -82,11 +83,16 @@ class SimulatedSource:
         defaults = {key: row.default for key, row in TOPIC_SETTINGS.items()}
         return {
             name: [
-                SourceSetting(key, value, is_default=key not in self._topics[name].configs)
-                for key, value in {**defaults, **self._topics[name].configs}.items()
+                SourceSetting(key, value, is_default=key not in own)
+                for key, value in {**defaults, **own}.items()
             ]
             for name in topics
+            for own in [self._configs_of(self._topics[name])]
         }
+
+    def _configs_of(self, planned: NewTopic) -> Mapping[str, str]:
+        topic = self._plan.invariants.image.topics.get(planned.name)
+        return planned.configs if topic is None else topic.configs
 
     async def sizes(self) -> Mapping[TopicPartition, int]:
         return {}
