@@ -168,7 +168,7 @@ values: $(READY)     ## generated classes, schemas and values, judged by other l
 workflows:           ## check .github/workflows with actionlint
 	@scripts/check-workflows
 
-package: $(READY) $(if $(ON),,versions) ## install it as users do, with each extra, and use it; ON=3.14 takes that Python from conda-forge
+package: $(READY) $(if $(ON),,versions) ## install it as users do, with each extra, and use it; ON=3.15 takes that Python from conda-forge
 	@scripts/try_package $(ON)
 
 .PHONY: versions

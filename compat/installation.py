@@ -36,7 +36,7 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 REQUIREMENTS: Final = ROOT / "compat" / "requirements"
 CACHE: Final = Path(os.environ.get("COMPAT_CACHE", ROOT / ".compat"))
 
-KAFKA_PYTHON_VERSION: Final = "3.0.12"
+KAFKA_PYTHON_VERSION: Final = "3.0.13"
 KAFKA_JAVASCRIPT_VERSION: Final = "1.10.1"
 REGISTRY_JAVASCRIPT_VERSION: Final = "1.10.1"
 LIBRDKAFKA_VERSION: Final = "2.15.1"
@@ -50,7 +50,7 @@ KAFKA_VERSION: Final = "4.3.1"
 OLD_KAFKA_VERSIONS: Final = {"kafka-3.9": "3.9.1", "kafka-3.5": "3.5.2"}
 """Brokers to migrate from, by component. 3.5 is the first with SCRAM and without ZooKeeper."""
 NODE_VERSION: Final = "22.23.3"
-QUIXSTREAMS_VERSION: Final = "3.28.1"
+QUIXSTREAMS_VERSION: Final = "3.28.2"
 NOVEL_VERSION: Final = "0.2.3"
 """Of the package with the text of *Moby Dick*, which is in the public domain."""
 OPENSEARCH_VERSION: Final = "2.19.7"

@@ -21,7 +21,7 @@ import typing
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from kio.index import load_entity_schema
 from kio.schema.index import api_key_map, schema_name_map
@@ -50,7 +50,7 @@ KINDS = {
 TYPES = {"bool": "bool", "float64": "float", "string": "str", "uuid": "UUID", "bytes": "bytes"}
 ZEROES = {"bool": False, "float64": 0.0, "string": "", "bytes": b""}
 
-Entity: TypeAlias = type[Any]
+type Entity = type[Any]
 
 
 class Shape(NamedTuple):
@@ -64,38 +64,6 @@ class Shape(NamedTuple):
     nullable: bool
     tag: int
     default: object
-
-
-TEXT_OR_NULL = Shape("string", None, array=False, nullable=True, tag=-1, default=None)
-BROKER_OR_NONE = Shape("int32", None, array=False, nullable=False, tag=-1, default=-1)
-TOPIC_ID = Shape("uuid", None, array=False, nullable=False, tag=-1, default=None)
-
-LATER = {
-    # Kafka 4.4: the client names the broker that it means (KIP-1242).
-    "ApiVersionsRequest": (
-        5,
-        {
-            "ApiVersionsRequest": {
-                "cluster_id": TEXT_OR_NULL,
-                "node_id": BROKER_OR_NONE,
-            }
-        },
-    ),
-    "ApiVersionsResponse": (5, {}),
-    # Kafka 4.4: why a group was not deleted.
-    "DeleteGroupsRequest": (3, {}),
-    "DeleteGroupsResponse": (
-        3,
-        {"DeletableGroupResult": {"error_message": TEXT_OR_NULL}},
-    ),
-    # Kafka 4.4: topics by their ids, as in OffsetCommit 10.
-    "TxnOffsetCommitRequest": (6, {"TxnOffsetCommitRequestTopic": {"topic_id": TOPIC_ID}}),
-    "TxnOffsetCommitResponse": (6, {"TxnOffsetCommitResponseTopic": {"topic_id": TOPIC_ID}}),
-}
-"""Versions that kio does not have yet: the number, and by structure the fields that are new.
-
-They stand behind those of the version before; an id takes the place of the name. Once kio has a
-version, it goes from here."""
 
 
 @dataclasses.dataclass
@@ -199,29 +167,7 @@ def load(name: str, entity_type: EntityType, api_key: int) -> Definition:
         for inner in structures_of(entity):
             known = definition.structures.setdefault(inner.__name__, Structure(inner.__name__))
             known.merge(inner, version)
-    if definition.root in LATER:
-        add_later(definition, *LATER[definition.root])
     return definition
-
-
-def add_later(definition: Definition, version: int, new: dict[str, dict[str, Shape]]) -> None:
-    """Add the version after the last that kio has."""
-    last = definition.versions[-1]
-    assert version == last + 1, f"kio has {definition.root} {last} by now: take it out of LATER"
-    definition.versions.append(version)
-    if last in definition.flexible:
-        definition.flexible.append(version)
-    for structure in definition.structures.values():
-        structure.versions.add(version)
-        for field in structure.fields:
-            if last in field.shapes:
-                field.shapes[version] = field.shapes[last]
-        for name, shape in new.get(structure.name, {}).items():
-            place = len(structure.fields)
-            if shape is TOPIC_ID:
-                place = [field.name for field in structure.fields].index("name")
-                del structure.fields[place].shapes[version]
-            structure.fields.insert(place, FieldHistory(name, {version: shape}))
 
 
 def structures_of(entity: Entity) -> Iterator[Entity]:

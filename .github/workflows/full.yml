@@ -57,7 +57,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v2 # installs other Pythons, Helm and object stores
       # As root, because parts install servers and mount file systems. "Not run" fails the job.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/full "$PART"

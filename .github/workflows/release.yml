@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: scripts/build-release "${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/notes.md dist/ottla-*
         env:

@@ -85,7 +85,7 @@ class Site:
             return processes.compiling_s(self.system.pids), self.brokers_s() + loads_s
 
         before_s, figures = clocks_s(), one_round()
-        compiling_s, all_s = map(operator.sub, clocks_s(), before_s)
+        compiling_s, all_s = map(operator.sub, clocks_s(), before_s, strict=False)
         return figures | {"compiling": compiling_s / all_s}
 
     @contextmanager

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from benchmarks import machine, processes
 from benchmarks.load.tool import BenchmarkError
@@ -26,8 +26,6 @@ from benchmarks.systems.system import System
 from compat.checkout import commit_if_clean
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError
-
-T = TypeVar("T")
 
 DISTURBED_SHARE: Final = 0.10
 """Of all cores: if other processes take more, or a JVM's compilers do, a round is doubted."""
@@ -147,7 +145,7 @@ class Bench:
                     found.append(self.keep((size, options), kind, start))
         return found
 
-    def keep(
+    def keep[T](
         self, setup: object, kind: type[System], start: Callable[[], AbstractContextManager[T]]
     ) -> T:
         """Start a kind of brokers unless it runs. It runs until another setup is requested."""
@@ -163,7 +161,7 @@ class Bench:
         self._running, self._running_as = {}, None
         self._undo.close()
 
-    def turns(self, entrants: Sequence[T]) -> Iterator[T]:
+    def turns[T](self, entrants: Sequence[T]) -> Iterator[T]:
         """Yield each once in every round."""
         self._is_reliable = {}
         for number in range(self.rounds + self.spare_rounds):

@@ -102,7 +102,7 @@ class JetStream(System):
 
         try:
             answer = json.loads(asyncio.run(request()))
-        except (nats.errors.Error, OSError):
+        except nats.errors.Error, OSError:
             return None
         return None if "error" in answer else answer
 

@@ -102,7 +102,8 @@ class System(ABC):
                     env={**os.environ, "PYTHONDONTWRITEBYTECODE": ""},  # as when installed
                 )
         self.wait_until(
-            lambda: all(map(_listens, self.hosts, self.ports)) and self._serves(), "all serve"
+            lambda: all(map(_listens, self.hosts, self.ports, strict=False)) and self._serves(),
+            "all serve",
         )
         self.start_s = time.monotonic() - began_s
 

@@ -113,7 +113,7 @@ class Trial:
                     for part in topic.partitions.values()
                 ):
                     return
-            except (confluent_kafka.KafkaException, KeyError):
+            except confluent_kafka.KafkaException, KeyError:
                 pass
             if time.monotonic() > deadline_s:
                 raise NotAtRestError(f"replicas are not in sync after {IN_SYNC_WITHIN_S:.0f} s")

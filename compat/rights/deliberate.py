@@ -57,6 +57,8 @@ DELIBERATE: Final = {
 def deliberate(probe: str, difference: Difference) -> str | None:
     """Return the case of a deliberate difference; ``None`` for any other."""
     for case, entries in DELIBERATE.items():
-        if any(all(map(fnmatchcase, (probe, *difference), entry)) for entry in entries):
+        if any(
+            all(map(fnmatchcase, (probe, *difference), entry, strict=False)) for entry in entries
+        ):
             return case
     return None

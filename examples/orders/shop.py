@@ -74,7 +74,7 @@ class Shop:
                 # If the event was stored, the next read finds its id. If it is still in flight, it
                 # has the same condition as its retry, so only one of them can succeed.
                 log.warning("the outcome of %s is unknown; reading again", event.id)
-            except (ConflictError, RetriableError):
+            except ConflictError, RetriableError:
                 continue  # nothing was stored: another process was first, or no broker responded
             else:
                 return

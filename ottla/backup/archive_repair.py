@@ -11,7 +11,7 @@ import asyncio
 import secrets
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.backup.archive_pieces import pieces_in
 from ottla.backup.leaders import Leaders
@@ -27,8 +27,6 @@ from ottla.runtime.objects import StoreUnavailableError
 from ottla.storage.chunks.chunk import Chunk
 from ottla.storage.chunks.pieces import piece_bytes_for
 from ottla.v1.archives_pb2 import CheckArchiveRequest, CheckArchiveResponse, ReadReplicaRequest
-
-T = TypeVar("T")
 
 RESTARTS_MAX: Final = 3
 """A check begins again after a transient failure of the store."""
@@ -193,6 +191,6 @@ def _of_backup(
     return _on_a_thread(pieces_in(store, chunks, lost))
 
 
-async def _on_a_thread(items: Iterator[T]) -> AsyncIterator[T]:
+async def _on_a_thread[T](items: Iterator[T]) -> AsyncIterator[T]:
     while (item := await asyncio.to_thread(lambda: next(items, None))) is not None:
         yield item

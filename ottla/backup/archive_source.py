@@ -12,7 +12,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -44,8 +44,6 @@ from ottla.storage.uuid_text import uuid_to_text
 
 _CLUSTER_DIRECTORY: Final = re.compile(r".+-([0-9a-f]{16}|restored)/")
 
-T = TypeVar("T")
-
 
 class FoundPartition(Struct, frozen=True, kw_only=True):
     """The archived part of a partition."""
@@ -67,11 +65,11 @@ class _WaitingStore(AwaitedStore):
         super().__init__(store.objects)
         self._calls = store.calls
 
-    async def _call(self, timeout_ms: int, call: Callable[[], T]) -> T:  # noqa: ARG002 -- has its own
+    async def _call[T](self, timeout_ms: int, call: Callable[[], T]) -> T:  # noqa: ARG002 -- has its own
         return self._calls.run(call)
 
 
-def _run(work: Awaitable[T]) -> T:
+def _run[T](work: Awaitable[T]) -> T:
     """Unlike :func:`asyncio.run`, this lets Ctrl-C interrupt a call that blocks."""
     with closing(asyncio.new_event_loop()) as loop:
         return loop.run_until_complete(work)
@@ -185,7 +183,7 @@ class ArchiveSource:
         names = {each for each in map(parse_description_name, listed) if each}
         return sorted((each for each in names if each.kind == kind), reverse=True)
 
-    def _read_either(
+    def _read_either[T](
         self, name: DescriptionName, decode: Callable[[memoryview], T], problems: list[str]
     ) -> T | None:
         reasons = []

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor, wait
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.runtime.objects import StoreUnavailableError
 
@@ -22,13 +22,11 @@ CLEAN_UP_S: Final = 3
 
 _POLL_S: Final = 0.1
 
-T = TypeVar("T")
-
 
 class Calls:
     """Makes each call once, on the caller's thread; for a directory."""
 
-    def run(self, call: Callable[[], T]) -> T:
+    def run[T](self, call: Callable[[], T]) -> T:
         """Return the result of a call, which must be safe to repeat."""
         return call()
 
@@ -48,7 +46,7 @@ class RetriedCalls(Calls):
         self._interrupted = threading.Event()
         self._deadline_s = 0.0
 
-    def run(self, call: Callable[[], T]) -> T:
+    def run[T](self, call: Callable[[], T]) -> T:
         for delay_s in self._delays_s:
             try:
                 return self._once(call)
@@ -65,7 +63,7 @@ class RetriedCalls(Calls):
     def resume(self) -> None:
         self._interrupted.clear()
 
-    def _once(self, call: Callable[[], T]) -> T:
+    def _once[T](self, call: Callable[[], T]) -> T:
         self._check_deadline()
         future = self._threads.submit(call)
         while not wait([future], _POLL_S).done:

@@ -9,7 +9,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.backup.attempt import Attempt
 from ottla.model.limits import MIB
@@ -22,8 +22,6 @@ PUT_BYTES_AT_ONCE: Final = 45 * MIB
 
 PUT_THREADS: Final = "ottla-backup-put"
 
-T = TypeVar("T")
-
 
 class BackupFiles:
     """The new files of one backup. Only :meth:`run` and :meth:`close` are called from outside."""
@@ -35,7 +33,7 @@ class BackupFiles:
         self._putters = attempt.store.threads(PUTS_AT_ONCE, PUT_THREADS)
         self._puts: deque[tuple[int, Future[None]]] = deque()
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Run ``work`` on the writing thread, where it may call the methods below."""
         return await asyncio.wrap_future(self._writer.submit(work))
 

@@ -6,7 +6,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.backup.errors import BackupError
 from ottla.client.addresses import Address
@@ -31,8 +31,6 @@ COUNT_REQUESTS_MAX: Final = 10_000
 PARTITIONS_AT_ONCE: Final = 4
 """Partitions that are copied concurrently. Each holds a few responses or chunks in memory."""
 
-T = TypeVar("T")
-R = TypeVar("R")
 
 _Request = ListOffsetsRequest.Partition
 _Response = ListOffsetsResponse.Partition
@@ -59,7 +57,7 @@ class Leaders:
 
     # --- One attempt, at the known leaders ---
 
-    async def call_brokers(
+    async def call_brokers[T, R](
         self, broker_ids: Collection[int], method: Method[T, R], request: T
     ) -> list[R]:
         """Send one request to several brokers."""
@@ -140,7 +138,9 @@ class Leaders:
         found = await self.call(partition, lambda _: self.offsets([partition], EARLIEST))
         return found[partition]
 
-    async def call(self, partition: TopicPartition, call: Callable[[Address], Awaitable[T]]) -> T:
+    async def call[T](
+        self, partition: TopicPartition, call: Callable[[Address], Awaitable[T]]
+    ) -> T:
         """Run ``call`` with the leader's address; retry until the client's request timeout."""
         retries = Retries(
             self.session.connections,
@@ -184,7 +184,7 @@ def _count_request(partition: TopicPartition, offsets: range) -> _Request:
     return request
 
 
-async def _all(calls: Iterable[Awaitable[T]]) -> list[T]:
+async def _all[T](calls: Iterable[Awaitable[T]]) -> list[T]:
     """Wait for all calls, so that none takes effect later; then raise the first error."""
     results: list[T] = []
     for result in await asyncio.gather(*calls, return_exceptions=True):

@@ -206,7 +206,7 @@ class Pruner:
                     f"nothing was removed, because the files of backup {number} are unknown: "
                     f"{error}"
                 ) from error
-            except (DamagedBackupError, MissingBackupError):
+            except DamagedBackupError, MissingBackupError:
                 continue
             summaries[number] = _Summary(
                 manifest.time_ms,

@@ -9,7 +9,7 @@ waiting for downloads too.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
@@ -21,9 +21,6 @@ from ottla.v1 import log_pb2
 
 ARCHIVE_WAIT_MS: Final = 2_000
 """How long one fetch waits for records that its broker has to download."""
-
-
-T = TypeVar("T")
 
 
 class UnreadableError(BackupError):
@@ -118,12 +115,12 @@ class LogReader:
                 bad, step = offset, offset - offsets.start
         return good
 
-    async def _look_up(self, offsets: range, call: Callable[[Address], Awaitable[T]]) -> T:
+    async def _look_up[T](self, offsets: range, call: Callable[[Address], Awaitable[T]]) -> T:
         if offsets.start < self._archived_end and not self._patience.awaits_archive:
             raise UnreadableError("the archive does not respond; check its store")
         return await self._call(offsets.start, call)
 
-    async def _call(self, offset: int, call: Callable[[Address], Awaitable[T]]) -> T:
+    async def _call[T](self, offset: int, call: Callable[[Address], Awaitable[T]]) -> T:
         patience, now_ms = self._patience, self._leaders.session.connections.now_ms
         retries, started_ms = patience.retries_storage_errors, now_ms()
 

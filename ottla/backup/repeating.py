@@ -14,7 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from random import Random
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
@@ -35,8 +35,6 @@ RETRY_MAX_MS: Final = 300_000
 """The delay after a failure doubles up to this, or up to the interval if that is shorter."""
 
 _MISTAKES: Final = (WrongLocationError, AuthenticationError, ClusterAuthorizationError)
-
-T = TypeVar("T")
 
 
 class Repetition:
@@ -151,6 +149,6 @@ class Repetition:
         else:
             self._pruning_fails.set(0)
 
-    async def _on_a_thread(self, work: Callable[[], T]) -> T:
+    async def _on_a_thread[T](self, work: Callable[[], T]) -> T:
         with self._store.threads(1, "ottla-backup") as thread, self._store.interruptible():
             return await asyncio.wrap_future(thread.submit(work))

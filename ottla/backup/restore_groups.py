@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.backup.errors import BackupError
 from ottla.backup.selection import Selection
@@ -34,7 +34,7 @@ REJOIN_WAIT_MS: Final = 10_000
 
 _POLL_MS: Final = 100
 
-GroupOffsets: TypeAlias = Mapping[str, Mapping[int, OffsetAndMetadata]]
+type GroupOffsets = Mapping[str, Mapping[int, OffsetAndMetadata]]
 """By group and partition."""
 
 

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import compress
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -56,8 +56,6 @@ THROTTLED_MAX_MS: Final = 15 * 60_000
 """How long a restore retries while every request is throttled. A quota that only slows it down
 admits a request at least once per set of quota windows, 11 seconds by default.
 """
-
-T = TypeVar("T")
 
 
 class _Request(Struct, frozen=True):
@@ -265,7 +263,7 @@ def _request_for(topic: CreatedTopic, partition: int, run: list[RecordBatch]) ->
     return _Request(body, records_in(run), size_bytes)
 
 
-async def send_in_order(
+async def send_in_order[T](
     next_request: Callable[[], Awaitable[T | None]], send: Callable[[T], Awaitable[None]]
 ) -> None:
     """Send requests until there is none, two at a time.

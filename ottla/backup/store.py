@@ -25,7 +25,7 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from ottla.backup.calls import Calls, RetriedCalls
 from ottla.backup.errors import (
@@ -87,9 +87,6 @@ CHECK_DELAYS_S: Final = (0.2, 0.5, 1)
 _MANIFEST: Final = re.compile(r"([0-9]+)\.(?:manifest|spare)")
 _NEWER_FORMAT: Final = re.compile(rb"version=[1-9][0-9]*\n")
 _DATA_FILE: Final = re.compile(r"[0-9]+/[^/]+")
-
-T = TypeVar("T")
-P = ParamSpec("P")
 
 
 def open_backups(location: str | Path, *, read_only: bool = False) -> BackupStore:
@@ -163,7 +160,7 @@ class BackupStore:
         self.threads: Final = threads
         self.chunk_bytes: Final = chunk_bytes
 
-    def call(self, method: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def call[**P, T](self, method: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a method of :attr:`objects`; a failure is a :exc:`BackupError`."""
         try:
             return self.calls.run(partial(method, *args, **kwargs))
@@ -264,7 +261,7 @@ class BackupStore:
         """Read the copy of a manifest and its metadata."""
         return self._decoded(spare_name(number), decode_spare)
 
-    def _decoded(self, name: str, decode: Callable[[bytes], T]) -> T:
+    def _decoded[T](self, name: str, decode: Callable[[bytes], T]) -> T:
         try:
             return decode(bytes(self.get(name)))
         except ValueError as error:
@@ -279,7 +276,7 @@ class BackupStore:
         for number in reversed(self.numbers() if numbers is None else numbers):
             try:
                 yield self.manifest(number)
-            except (DamagedBackupError, MissingBackupError):
+            except DamagedBackupError, MissingBackupError:
                 continue
 
     def read(self, file: StoredFile) -> memoryview:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 import grpc
@@ -49,8 +49,6 @@ if TYPE_CHECKING:
 
 READER_THREADS: Final = 4
 """Reads that wait for the disk at the same time: enough for a disk to sort them."""
-
-T = TypeVar("T")
 
 
 def _worker(name: str) -> Worker[Any]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Callable, Mapping
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from ottla.broker.http_login import HttpLogin
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from ottla.http_api.converting import Converting
     from ottla.security.tokens import TokenVerifier
 
-T = TypeVar("T")
 
 DESCRIPTORS_FOR_HTTP_SHARE: Final = 8
 """API requests get at most 1/N of the process's file descriptors."""
@@ -160,6 +159,6 @@ def registry_error(error: OttlaError) -> Response:
     return Response(*error_json(error), CONTENT_TYPE, tuple(headers_of(error)))
 
 
-def _wired(service: T | None) -> T:
+def _wired[T](service: T | None) -> T:
     assert service is not None, "a whole broker has every service"
     return service

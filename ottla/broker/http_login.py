@@ -129,7 +129,7 @@ class HttpLogin:
         except OttlaError as error:
             outcome = error.name
             raise
-        except (asyncio.CancelledError, OSError):
+        except asyncio.CancelledError, OSError:
             outcome = CANCELLED
             raise
         finally:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
@@ -14,10 +13,8 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.lists import OnIncomplete
 from ottla.model.errors import OttlaError
 
-T = TypeVar("T")
 
-
-def with_admin(connection: Connection, call: Callable[[Admin], Awaitable[T]]) -> T:
+def with_admin[T](connection: Connection, call: Callable[[Admin], Awaitable[T]]) -> T:
     """Run ``call`` with a connected admin client, on a new event loop, and return its result."""
 
     async def run() -> T:

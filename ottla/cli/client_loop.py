@@ -12,7 +12,7 @@ import logging
 import signal
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -24,9 +24,8 @@ from ottla.runtime.host import IS_UNIX
 if IS_UNIX:
     from uvloop import run as _run
 else:
-    from asyncio import run as _run  # type: ignore[assignment]
+    from asyncio import run as _run
 
-T = TypeVar("T")
 
 _OPTIONS: Final = {
     "bootstrap_servers": "--bootstrap",
@@ -36,7 +35,7 @@ _OPTIONS: Final = {
 }
 
 
-def run_client(main: Coroutine[Any, Any, T]) -> T:
+def run_client[T](main: Coroutine[Any, Any, T]) -> T:
     """Run ``main`` and return what it returns; Ctrl-C cancels it.
 
     Raises :exc:`CommandError` for an error of the client or the broker, and

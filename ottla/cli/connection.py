@@ -16,7 +16,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 import click
 
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from ottla.client.settings import ConnectionOptions
     from ottla.config.broker_config import TlsConfig
 
-R = TypeVar("R")
 
 BOOTSTRAP_DEFAULT: Final = LOCAL_BOOTSTRAP
 
@@ -169,11 +168,11 @@ def _directory_for_clients(tls: TlsConfig) -> str:
 _PATH = click.Path(dir_okay=False, path_type=Path)
 
 
-def _file_option(what: str, text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def _file_option[R](what: str, text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     return click.option(f"--ssl-{what}-location", metavar="FILE", type=_PATH, help=text)
 
 
-def _options() -> list[Callable[[Callable[..., R]], Callable[..., R]]]:
+def _options[R]() -> list[Callable[[Callable[..., R]], Callable[..., R]]]:
     return [
         click.option(
             "--bootstrap",
@@ -212,7 +211,7 @@ def _options() -> list[Callable[[Callable[..., R]], Callable[..., R]]]:
     ]
 
 
-def connection_options(function: Callable[..., R]) -> Callable[..., R]:
+def connection_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command the options above, and its function a :class:`Connection`."""
 
     @functools.wraps(function)

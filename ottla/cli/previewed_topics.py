@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 from uuid import UUID
 
 from ottla.cli.admin_call import with_admin
@@ -16,8 +16,6 @@ from ottla.model.errors import (
     TopicAuthorizationError,
     UnknownTopicOrPartitionError,
 )
-
-T = TypeVar("T")
 
 
 class PreviewedTopics:
@@ -37,7 +35,7 @@ class PreviewedTopics:
 
         with_admin(connection, look_up)
 
-    def change(self, call: Callable[[Admin], Awaitable[T]]) -> T:
+    def change[T](self, call: Callable[[Admin], Awaitable[T]]) -> T:
         """Run ``call``, unless another topic now has one of the names."""
 
         async def checked(admin: Admin) -> T:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -19,7 +19,6 @@ from ottla.model.errors import InvalidConfigError
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import SchemaRegistry
 
-R = TypeVar("R")
 
 VARIABLE: Final = "OTTLA_SCHEMA_REGISTRY"
 
@@ -36,7 +35,7 @@ _ARGUMENTS: Final = {
 }
 
 
-def schema_registry_option(function: Callable[..., R]) -> Callable[..., R]:
+def schema_registry_option[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command the option, and its function ``schema_registry: str | None``."""
     return click.option(
         "--schema-registry",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
@@ -19,10 +19,7 @@ class Plan(Protocol):
         """What the plan was made for. If another plan has a different one, this one is outdated."""
 
 
-P = TypeVar("P", bound=Plan)
-
-
-def check_unchanged(
+def check_unchanged[P: Plan](
     connection: Connection, shown: P, plan: Callable[[Admin], Awaitable[P]], *, yes: bool
 ) -> P:
     """Plan again after a question, and raise :exc:`CommandError` if the basis has changed.

@@ -10,7 +10,7 @@ import asyncio
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ottla.client.addresses import Address
 from ottla.client.clock import loop_time_ms
@@ -31,10 +31,10 @@ from ottla.v1 import groups_pb2, transactions_pb2
 if TYPE_CHECKING:
     import grpc
 
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
-Method = Callable[[BrokerConnection], "grpc.aio.UnaryUnaryMultiCallable[Request, Response]"]
+type Method[Request, Response] = Callable[
+    [BrokerConnection], grpc.aio.UnaryUnaryMultiCallable[Request, Response]
+]
 
 
 class Coordinator(ABC):
@@ -57,7 +57,7 @@ class Coordinator(ABC):
     async def _find(self) -> groups_pb2.FindCoordinatorResponse:
         """Ask brokers where it is."""
 
-    async def call_once(
+    async def call_once[Request, Response](
         self, method: Method[Request, Response], request: Request, *, timeout_ms: float
     ) -> Response:
         """Make one call, looking the coordinator up before if need be.
@@ -73,7 +73,7 @@ class Coordinator(ABC):
             self.address = Address(found.host, found.port)
         return self.address
 
-    async def _call_at(
+    async def _call_at[Request, Response](
         self,
         address: Address,
         method: Method[Request, Response],
@@ -86,12 +86,12 @@ class Coordinator(ABC):
                 return await call(
                     method(connection), request, address=address, timeout_ms=timeout_ms
                 )
-        except (MetadataError, RequestTimedOutError, WrongClusterError):
+        except MetadataError, RequestTimedOutError, WrongClusterError:
             if self.address == address:
                 self.address = None
             raise
 
-    async def call(
+    async def call[Request, Response](
         self,
         method: Method[Request, Response],
         request: Request,

@@ -28,7 +28,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from ottla.model.errors import (
     AuthenticationError,
@@ -47,8 +47,6 @@ from ottla.model.ids import TopicPartition
 
 if TYPE_CHECKING:
     from ottla.client.consumer.record import ConsumerRecord
-
-Result = TypeVar("Result")
 
 
 class ClientClosedError(OttlaError):
@@ -213,7 +211,7 @@ class NoBrokersAvailableError(RetriableError):
     name = "NO_BROKERS_AVAILABLE"
 
 
-class PartialFailureError(OttlaError, Generic[Result]):
+class PartialFailureError[Result](OttlaError):
     """Some items of a request failed.
 
     ``errors`` has the failures by name, and ``results`` the other items' results. Successful items

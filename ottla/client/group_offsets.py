@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
 from types import MappingProxyType
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.client.backoff import Backoff
 from ottla.client.coordinators import GroupCoordinator
@@ -20,7 +20,6 @@ from ottla.v1 import groups_pb2
 
 _log = logging.getLogger(__name__)
 
-Item = TypeVar("Item")
 
 UNSTABLE_BACKOFF_MS: Final = 100
 """The delay before refetching an offset that an open transaction is changing; most end soon."""
@@ -277,7 +276,7 @@ def offsets_to_commit(
     return given
 
 
-def _pieces(items: Iterable[Item]) -> Iterable[list[Item]]:
+def _pieces[Item](items: Iterable[Item]) -> Iterable[list[Item]]:
     rest = iter(items)
     while piece := list(islice(rest, PARTITIONS_PER_REQUEST_MAX)):
         yield piece

@@ -13,13 +13,11 @@ import asyncio
 import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from ottla.client import host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.sockets.caller_loop import CallerLoop
-
-Result = TypeVar("Result")
 
 _WAITS_FOR_ITSELF = "a blocking client was called from a callback, which would wait for itself"
 
@@ -83,7 +81,9 @@ class LoopThread:
         """Start again in a child process, which has none of its parent's threads."""
         cls._guard, cls._shared, cls._users = threading.RLock(), None, 0
 
-    def call(self, work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None) -> Result:
+    def call[Result](
+        self, work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None
+    ) -> Result:
         """Run a coroutine on the loop and wait for its result.
 
         Raises what it raises, and :exc:`TimeoutError` after ``timeout_s``. If the wait ends early,
@@ -131,7 +131,9 @@ class _SocketLoopThread(LoopThread):
             self._thread.start()
         return self._started.locked()
 
-    def call(self, work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None) -> Result:
+    def call[Result](
+        self, work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None
+    ) -> Result:
         assert not self._is_here(), _WAITS_FOR_ITSELF
         self.runs_in_background()
         return self._loop.run(work, timeout_s)

@@ -144,7 +144,7 @@ class MetadataCache:
         while True:
             try:
                 return await self._refresh(timeout_ms=max(1.0, retries.left_ms))
-            except (AccessDeniedError, AuthenticationError):
+            except AccessDeniedError, AuthenticationError:
                 raise
             except WrongClusterError as error:
                 await retries.wait_or_raise(error)

@@ -7,7 +7,7 @@ A client's constructor has overloads, of which the first that matches applies:
 3. What is only known at run time, such as a variable of type ``object``, gives ``Any``.
 
 ``Key`` and ``Value`` default to ``Any``, so a bare ``Consumer`` is a complete annotation. Python
-3.11 has neither such defaults nor ``TypeForm``, but type checkers include ``typing_extensions``.
+3.14 has no ``TypeForm``, but type checkers include ``typing_extensions``.
 
 At run time, the classes accept type arguments but are not generic. Otherwise a program's
 ``class Typed(Generic[T], Consumer)`` would have no consistent order of bases, and a record that is
@@ -25,9 +25,7 @@ __all__ = ["Generic", "Key", "Value"]
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from typing import Generic, Never, Protocol, TypeAlias
-
-    from typing_extensions import TypeVar
+    from typing import Generic, Never, Protocol, TypeVar
 
     Key = TypeVar("Key", covariant=True, default=Any)
     Value = TypeVar("Value", covariant=True, default=Any)
@@ -41,7 +39,7 @@ if TYPE_CHECKING:
         @__class__.setter
         def __class__(self, kind: type[object], /) -> None: ...
 
-    Unspecified: TypeAlias = type[ExactlyObject | Iterable[Never]] | None
+    type Unspecified = type[ExactlyObject | Iterable[Never]] | None
     """No type, ``object`` for any JSON, or a container without the type of its items, such as
     ``dict``. Taken literally, ``object`` would allow no operation, and pyright's strict mode would
     report each use of such a container.

@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, Literal, Self, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, Self
 
 import msgspec
 from msgspec import Struct
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ottla.client.keys.values import KeyRecord
     from ottla.record.records import Record
 
-Headers: TypeAlias = Iterable[tuple[str, bytes | None]]
+type Headers = Iterable[tuple[str, bytes | None]]
 
 TOPIC_SUFFIX: Final = "---states"
 
@@ -84,7 +84,7 @@ class ResultAddress(Struct, frozen=True, array_like=True):
         """Return a job's address. Its sender cannot point to anything but a result."""
         try:
             found = msgspec.json.decode(dict(headers).get(_ADDRESS) or b"", type=cls)
-        except (msgspec.DecodeError, UnicodeError):
+        except msgspec.DecodeError, UnicodeError:
             return None
         key = found.key.encode()
         is_valid = len(key) <= KEY_BYTES_MAX and not key.startswith(OWN_KEY_PREFIX)

@@ -12,7 +12,7 @@ import logging
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.client import slow_links
 from ottla.client.admin.session import AdminSession
@@ -33,8 +33,6 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.limits import MIB
-
-T = TypeVar("T")
 
 _log = logging.getLogger("ottla.client.results")
 
@@ -72,7 +70,7 @@ class ResultTopic:
         """Disconnect."""
         await self._keys.stop()
 
-    async def read(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:
+    async def read[T](self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:
         """Return the result of ``work``, or ``None`` if nobody has created the topic yet."""
 
         async def attempt() -> T | None:
@@ -89,7 +87,7 @@ class ResultTopic:
 
         return await self._repeat(attempt, timeout_ms)
 
-    async def write(
+    async def write[T](
         self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float, kept_ms: float
     ) -> T:
         """Return the result of ``work``, whose records must be kept for ``kept_ms``."""
@@ -114,7 +112,7 @@ class ResultTopic:
         finally:
             await session.stop()
 
-    async def _repeat(self, attempt: Callable[[], Awaitable[T]], timeout_ms: float) -> T:
+    async def _repeat[T](self, attempt: Callable[[], Awaitable[T]], timeout_ms: float) -> T:
         """Repeat an attempt, but only after errors with which nothing was written."""
         cause: OttlaError | None = None
         with suppress(TimeoutError):

@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice, takewhile
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from ottla.client.admin.job_ends import Ended, end_results
 from ottla.client.admin.topics import TopicAdmin
@@ -48,8 +48,6 @@ from ottla.model.errors import (
 from ottla.model.keys import ABSENT, ANY_INCARNATION, KEY_RESPONSE_BYTES_MAX, KEYS_PER_RESPONSE_MAX
 from ottla.runtime.cache import Cache
 
-T = TypeVar("T")
-
 _log = logging.getLogger(__name__)
 
 _WAIT_MAX_S: Final = 15
@@ -76,7 +74,7 @@ def is_outage(error: BaseException) -> bool:
     return is_retriable or isinstance(error, OutcomeUnknownError | DeliveryTimeoutError)
 
 
-def until_stored(
+def until_stored[T](
     write: Callable[[], T], *, gives_up: Callable[[OttlaError], bool] = lambda _: False
 ) -> T:
     """Repeat a worker's call until it succeeds, unless the fault is in the result itself.
@@ -87,7 +85,7 @@ def until_stored(
         next_s = time.monotonic() + _REPEAT_INTERVAL_S
         try:
             return write()
-        except (MessageTooLargeError, RecordListTooLargeError, InvalidRequestError):
+        except MessageTooLargeError, RecordListTooLargeError, InvalidRequestError:
             raise
         except OttlaError as error:
             if gives_up(error):
@@ -170,7 +168,7 @@ class ResultStore:
             time.sleep(min(wait_s, _CREATION_POLL_S))
         return changed or {}
 
-    def administer(self, work: Callable[[TopicAdmin], Awaitable[T]]) -> T:
+    def administer[T](self, work: Callable[[TopicAdmin], Awaitable[T]]) -> T:
         """Return the result of ``await work(admin)``."""
 
         async def perform(topic: ResultTopic) -> T:
@@ -243,13 +241,13 @@ class ResultStore:
         headers = headers_for(lifetime_s * 1000, progress_of(record), ending_of(record))
         self._write(partial(_put, record.key, record.value, headers, record.offset), lifetime_s)
 
-    def _read(self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:
+    def _read[T](self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:
         result: T | None = self._local.call(
             ResultTopic.read, partial(self._timed, work), timeout_ms
         )
         return result
 
-    def _write(self, work: Callable[[Keys], Awaitable[T]], lifetime_s: float) -> T:
+    def _write[T](self, work: Callable[[Keys], Awaitable[T]], lifetime_s: float) -> T:
         kept_ms = lifetime_s * 1000
         if math.isinf(lifetime_s):
             kept_ms = max(UNLIMITED_RECORDS_KEPT_MS, self.lifetime_max_s * 1000)
@@ -257,7 +255,7 @@ class ResultStore:
         result: T = self._local.call(ResultTopic.write, timed, timeout_ms, kept_ms)
         return result
 
-    async def _timed(self, work: Callable[[Keys], Awaitable[T]], client: Keys) -> T:
+    async def _timed[T](self, work: Callable[[Keys], Awaitable[T]], client: Keys) -> T:
         self._clock_error_ms = await client._run(KeysSession.clock_error_ms)  # noqa: SLF001
         return await work(client)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
 from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
@@ -38,16 +38,12 @@ class _Entry(Protocol):
     def error(self) -> types_pb2.Error: ...
 
 
-Entry = TypeVar("Entry", bound=_Entry)
-Request = TypeVar("Request")
-Response = TypeVar("Response")
-
 LAST_WORD_MS: Final = 500
 """Beyond the time of a request. A broker that waits for a controller, or for other brokers, does so
 for the same time by default, and its answer then names what was missing."""
 
 
-async def call_any_broker(
+async def call_any_broker[Request, Response](
     connections: Connections,
     metadata: MetadataCache,
     settings: ConnectionSettings,
@@ -88,7 +84,7 @@ async def call_any_broker(
             await retries.wait_or_raise(error)
 
 
-async def ask_leaders(
+async def ask_leaders[Entry: _Entry](
     leaders: Mapping[TopicPartition, Result[Address]],
     ask: Callable[[Address, Sequence[TopicPartition]], Awaitable[Iterable[Entry]]],
 ) -> tuple[dict[TopicPartition, Entry], dict[TopicPartition, OttlaError]]:

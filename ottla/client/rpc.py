@@ -11,7 +11,7 @@ import re
 import sys
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.message import DecodeError
 
@@ -38,8 +38,6 @@ from ottla.v1 import types_pb2
 if TYPE_CHECKING:
     import grpc
 
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 DETAILS_KEY: Final = "grpc-status-details-bin"
 
@@ -132,7 +130,7 @@ def call_errors() -> tuple[type[StatusError | grpc.aio.AioRpcError], ...]:
     return StatusError, getattr(sys.modules.get("grpc.aio"), "AioRpcError", StatusError)
 
 
-async def call(
+async def call[Request, Response](
     method: grpc.aio.UnaryUnaryMultiCallable[Request, Response],
     request: Request,
     *,

@@ -15,7 +15,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path
-from typing import Any, Final, Literal, TypedDict, TypeVar, cast
+from typing import Any, Final, Literal, TypedDict, cast
 
 from ottla.client.addresses import parse_addresses
 from ottla.client.errors import DeserializationError
@@ -738,10 +738,7 @@ class WorkerSettings(SchemaSettings):
             )
 
 
-Settings = TypeVar("Settings", bound=ConnectionSettings)
-
-
-def read_settings(
+def read_settings[Settings: ConnectionSettings](
     kind: type[Settings],
     bootstrap_servers: str | Iterable[str],
     options: Mapping[str, object],

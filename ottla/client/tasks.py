@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ottla.client.addresses import Address
 from ottla.client.errors import BrokerUnavailableError, error_of_task
@@ -17,15 +17,11 @@ from ottla.client.rpc import call_errors, error_from_status, invalid_response
 from ottla.model.errors import OttlaError
 from ottla.runtime.futures import may_go_unretrieved
 
-T = TypeVar("T")
-Request = TypeVar("Request")
-Response = TypeVar("Response")
-
 if TYPE_CHECKING:
     import grpc
 
-    StreamCall = grpc.aio.StreamStreamCall[Request, Response]
-    Answers = (
+    type StreamCall[Request, Response] = grpc.aio.StreamStreamCall[Request, Response]
+    type Answers[Request, Response] = (
         grpc.aio.StreamStreamCall[Request, Response] | grpc.aio.UnaryStreamCall[Request, Response]
     )
 
@@ -42,7 +38,7 @@ class ClientTasks:
         self._tasks: dict[asyncio.Task[Any], None] = {}
         """In the order of their start, so that a simulation is repeatable."""
 
-    def spawn(self, work: Coroutine[Any, Any, T], *, name: str | None = None) -> asyncio.Task[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T], *, name: str | None = None) -> asyncio.Task[T]:
         """Run ``work`` as a task."""
         task = self._loop.create_task(work, name=name)
         self._tasks[task] = None
@@ -91,7 +87,7 @@ class StreamTasks:
             self._reason = reason
             self._cancel()
 
-    async def run(
+    async def run[Request, Response](
         self,
         call: Answers[Request, Response],
         receive: Callable[[Response], None],
@@ -122,7 +118,7 @@ class StreamTasks:
                     task.result()
         return self._why() if self.is_over() else reader.result()
 
-    async def _read(
+    async def _read[Request, Response](
         self, call: Answers[Request, Response], receive: Callable[[Response], None]
     ) -> OttlaError:
         try:
@@ -145,7 +141,7 @@ class StreamTasks:
             self._cancel()
 
 
-async def write(call: StreamCall[Request, Response], request: Request) -> bool:
+async def write[Request, Response](call: StreamCall[Request, Response], request: Request) -> bool:
     """Write to a stream; return whether it still takes anything.
 
     If not, it is over, and who reads from it learns why.

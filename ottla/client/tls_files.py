@@ -10,28 +10,26 @@ import logging
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from ottla.client.settings import ConnectionSettings
 from ottla.model.errors import InvalidConfigError
 from ottla.security.expiry import CertificateValidity, day, validities
 from ottla.security.tls import stamps_of
 
-T_co = TypeVar("T_co", covariant=True)
-
 _log = logging.getLogger(__name__)
 
 
-class Load(Protocol[T_co]):
+class Load[T](Protocol):
     """Makes credentials of files; raises :exc:`InvalidConfigError`."""
 
-    def __call__(self, *, ca: Path | None, certificate: Path | None, key: Path | None) -> T_co: ...
+    def __call__(self, *, ca: Path | None, certificate: Path | None, key: Path | None) -> T: ...
 
 
-class TlsFiles(Generic[T_co]):
+class TlsFiles[T]:
     """Raises :exc:`InvalidConfigError` if the files cannot be used at first."""
 
-    def __init__(self, settings: ConnectionSettings, load: Load[T_co]) -> None:
+    def __init__(self, settings: ConnectionSettings, load: Load[T]) -> None:
         self._files = ca, certificate, key = [
             None if location is None else Path(location).absolute()
             for location in (
@@ -40,7 +38,7 @@ class TlsFiles(Generic[T_co]):
                 settings.ssl_key_location,
             )
         ]
-        self._load: Callable[[], T_co] = lambda: load(ca=ca, certificate=certificate, key=key)
+        self._load: Callable[[], T] = lambda: load(ca=ca, certificate=certificate, key=key)
         self._certificate, self._ca = certificate, ca
         self._stamps = stamps_of(self._files)
         self._credentials = self._load()
@@ -48,7 +46,7 @@ class TlsFiles(Generic[T_co]):
         """Read when a connection fails, because that takes a large library."""
         self._rejection = ""
 
-    def current(self) -> T_co:
+    def current(self) -> T:
         """Return the credentials; the same object until the files change. Waits for the disk."""
         if (stamps := stamps_of(self._files)) != self._stamps:
             try:

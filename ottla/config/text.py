@@ -18,7 +18,7 @@ INVALID: Final = "\0"
 """In decoded text, stands for bytes that are not text in its encoding."""
 
 _AS_INVALID: Final = "ottla.invalid"
-codecs.register_error(_AS_INVALID, lambda error: (INVALID, error.end))  # type: ignore[attr-defined]
+codecs.register_error(_AS_INVALID, lambda error: (INVALID, error.end))
 
 
 class NotTextError(ValueError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from ipaddress import ip_address
-from typing import Final, TypeVar
+from typing import Final
 
 from starlette.responses import Response
 
@@ -35,8 +35,6 @@ from ottla.model.unmatchable import (
     unknown_user_note,
 )
 from ottla.model.wording import counted
-
-T = TypeVar("T")
 
 ROWS: Final = 500
 TYPES: Final = {word(each): each for each in OPERATIONS}
@@ -170,7 +168,7 @@ def _fields(rule: Acl) -> dict[str, str]:
     }
 
 
-def _chosen(known: Mapping[str, T], given: str, name: str) -> T:
+def _chosen[T](known: Mapping[str, T], given: str, name: str) -> T:
     if given not in known:
         raise InvalidRequestError(f"{name} is {given!r}; use one of {', '.join(known)}")
     return known[given]

@@ -10,7 +10,7 @@ import asyncio
 import os
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from starlette.responses import Response
 
@@ -23,8 +23,6 @@ from ottla.connect.worker_client import WorkerClient
 from ottla.console.forms import Question
 from ottla.console.page import Page, address
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
-
-T = TypeVar("T")
 
 ANSWER_TIMEOUT_MS: Final = 5_000
 """A page that shows nothing for longer looks broken."""
@@ -101,7 +99,7 @@ async def _check_may_alter(admin: Admin) -> None:
         await admin.create_acls([])  # changes nothing, and needs that right
 
 
-async def _asked(page: Page, ask: Callable[[WorkerClient], T]) -> T:
+async def _asked[T](page: Page, ask: Callable[[WorkerClient], T]) -> T:
     """Ask the worker, in a thread: its client blocks."""
     worker = WorkerClient(
         page.clients.connect_worker,

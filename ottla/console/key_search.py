@@ -54,7 +54,7 @@ async def search_index(
     try:
         async with asyncio.timeout(INDEX_TIMEOUT_S):
             return await _search(page, partitions, records_max)
-    except (OttlaError, TimeoutError):  # The scan reports any error that also affects it.
+    except OttlaError, TimeoutError:  # The scan reports any error that also affects it.
         return None
 
 

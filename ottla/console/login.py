@@ -67,6 +67,6 @@ def _sent(request: Request) -> Credentials:
         return Credentials()
     try:
         name, _, password = base64.b64decode(encoded, validate=True).decode().partition(":")
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         return Credentials()
     return Credentials(name, password)

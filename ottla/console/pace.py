@@ -13,9 +13,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 PAUSE_HEADER: Final = "Ottla-Pause-Ms"
 REFRESH_HEADER: Final = "Ottla-Refresh"
@@ -55,7 +53,7 @@ class Pacer:
             await asyncio.sleep(self._busy_s * IDLE_SHARE)
             self._busy_s = 0.0
 
-    async def collect(self, items: Iterable[T]) -> list[T]:
+    async def collect[T](self, items: Iterable[T]) -> list[T]:
         """Return all items of a lazy iterable, each of which takes little time to make."""
         collected = []
         began_s = time.perf_counter()

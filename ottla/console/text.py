@@ -63,7 +63,7 @@ def moment(timestamp_ms: int) -> str:
         return ""
     try:
         at = datetime.fromtimestamp(timestamp_ms / 1000, UTC)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return f"{timestamp_ms} ms"
     return at.strftime("%Y-%m-%d %H:%M:%S.") + f"{at.microsecond // 1000:03}"
 
@@ -156,7 +156,7 @@ def form_of(data: bytes) -> str:
                 json.loads(text)  # which also accepts NaN, and bytes that are not UTF-8
             else:
                 _ANY_JSON.decode(data)  # builds no values
-        except (msgspec.DecodeError, ValueError, RecursionError):
+        except msgspec.DecodeError, ValueError, RecursionError:
             return "text"
         return "JSON"
     return "text"

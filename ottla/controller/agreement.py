@@ -21,7 +21,7 @@ Nothing here is stored: a broker that starts has no confirmation, and deletes no
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -32,8 +32,6 @@ from ottla.model.limits import CLOCK_TOLERANCE_MS
 
 JUMP_MS: Final = 24 * 3_600_000
 """A larger step of the confirmed time postpones deletions. A night's sleep of a laptop does not."""
-
-Vote = TypeVar("Vote")
 
 
 class BrokerView(NamedTuple):
@@ -82,7 +80,7 @@ class Electorate(Struct, frozen=True, kw_only=True):
         needed = max(len(voting) // 2 + 1, min(2, len(set(machines.values()))))
         return cls(me=me, machines=machines, needed=needed)
 
-    def votes(self, by_broker: Mapping[BrokerId, Vote]) -> list[Vote]:
+    def votes[Vote](self, by_broker: Mapping[BrokerId, Vote]) -> list[Vote]:
         """Return one value per machine; this broker speaks for its own."""
         by_machine: dict[str | BrokerId, Vote] = {}
         for broker_id in (self.me, *self.machines):

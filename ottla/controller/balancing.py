@@ -26,7 +26,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from functools import partial
 from itertools import islice
 from math import inf
-from typing import Final, NamedTuple, Protocol, TypeAlias
+from typing import Final, NamedTuple, Protocol
 
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.limits import MIB
@@ -143,8 +143,8 @@ def even_out(holdings: Holdings, brokers: Sequence[BrokerId], transfers: Transfe
 _WORTH_A_TRANSFER: Final = 2
 """The least difference worth a transfer. With one, a transfer would only exchange who has more."""
 
-_Path: TypeAlias = list[Transfer]
-_Pairs: TypeAlias = set[tuple[BrokerId, BrokerId]]
+type _Path = list[Transfer]
+type _Pairs = set[tuple[BrokerId, BrokerId]]
 
 
 class _Search:

@@ -9,7 +9,7 @@ last step: if the controller fails partway, the caller retries, and the rest is 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -23,8 +23,6 @@ from ottla.v1.metadata_record_pb2 import MetadataRecord
 
 Step = tuple[MetadataRecord, ...]
 
-Response = TypeVar("Response")
-Response_co = TypeVar("Response_co", covariant=True)
 
 _BATCH_FIELDS_BYTES_MAX: Final = 64
 """The fields of a batch besides its records: four varints of at most ten bytes and their tags."""
@@ -36,7 +34,7 @@ STEP_BYTES_MAX: Final = METADATA_ENTRY_BYTES_MAX - _BATCH_FIELDS_BYTES_MAX
 """As :func:`step_bytes` counts."""
 
 
-class Decision(Struct, Generic[Response_co], frozen=True, kw_only=True):
+class Decision[Response_co](Struct, frozen=True, kw_only=True):
     """What a request leads to. Nothing has happened yet."""
 
     controller_epoch: ControllerEpoch
@@ -74,7 +72,7 @@ class Decision(Struct, Generic[Response_co], frozen=True, kw_only=True):
         ]
 
 
-def decided(state: MetadataState, response: Response, *steps: Step) -> Decision[Response]:
+def decided[Response](state: MetadataState, response: Response, *steps: Step) -> Decision[Response]:
     """Return the decision, made on ``state``, to take ``steps`` and answer ``response``."""
     assert all(step_bytes(step) <= STEP_BYTES_MAX for step in steps), "a step must fit in an entry"
     level = state.image.metadata_level

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -55,7 +55,7 @@ class DiskUsage(Struct, frozen=True, kw_only=True):
         return max(0, self.usable_bytes - max(kept_bytes, self.withheld_bytes))
 
 
-Disks: TypeAlias = Mapping[BrokerId, DiskUsage]
+type Disks = Mapping[BrokerId, DiskUsage]
 """A broker that did not respond is missing."""
 
 

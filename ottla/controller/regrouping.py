@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.controller.balancing import Holdings
 from ottla.controller.placement import place
@@ -23,8 +23,8 @@ SCATTERED_FACTOR: Final = 1.6
 """Replicas are scattered if leaders have this many times the followers that new topics give them.
 Balancing leaves some partitions outside their sets, and that must not count."""
 
-_Slot: TypeAlias = tuple[BrokerId, ...]
-_Layout: TypeAlias = Mapping[TopicPartition, Sequence[BrokerId]]
+type _Slot = tuple[BrokerId, ...]
+type _Layout = Mapping[TopicPartition, Sequence[BrokerId]]
 
 
 def follower_count(layout: Iterable[Sequence[BrokerId]]) -> int:

@@ -11,7 +11,7 @@ input; the errors documented here are raised by the controller.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec import Struct, field
 
@@ -40,10 +40,8 @@ from ottla.model.registry import SchemaContent
 from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential, ScramMechanism
 
-Answer_co = TypeVar("Answer_co", covariant=True)
 
-
-class TypedRequest(Struct, Generic[Answer_co], frozen=True):
+class TypedRequest[Answer_co](Struct, frozen=True):
     """A request, by what it is answered with: ``TypedRequest[int]`` returns an ``int``."""
 
 

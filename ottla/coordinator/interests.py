@@ -8,12 +8,12 @@ comparing them after each of its events costs nothing.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.model.ids import TopicId
 from ottla.model.multimap import MultiMap
 
-Interests: TypeAlias = frozenset[str | TopicId]
+type Interests = frozenset[str | TopicId]
 
 EVERY_TOPIC: Final = ""
 """The interest of a group that subscribes by pattern. No topic has this name."""

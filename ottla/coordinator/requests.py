@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct, field
 
@@ -32,15 +32,13 @@ from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicId, TopicPartit
 from ottla.model.missed_records import Loss
 from ottla.model.transactions import ProducerIdentity
 
-Answer_co = TypeVar("Answer_co", covariant=True)
-
 NO_GENERATION: Final = -1
 """The generation of a client that commits without being a member."""
 
 NO_LEADER_EPOCH: Final = LeaderEpoch(-1)
 
 
-class GroupRequest(Struct, Generic[Answer_co], frozen=True, kw_only=True):
+class GroupRequest[Answer_co](Struct, frozen=True, kw_only=True):
     """A request to one group, by what it is answered with."""
 
     group_id: str

@@ -12,15 +12,13 @@ from __future__ import annotations
 import heapq
 from collections.abc import Hashable
 from itertools import count
-from typing import Final, Generic, TypeVar
-
-Key = TypeVar("Key", bound=Hashable)
+from typing import Final
 
 _SLACK: Final = 64
 """Entries that may be stale before the heap is rebuilt, on top of three in four."""
 
 
-class Timers(Generic[Key]):
+class Timers[Key: Hashable]:
     """One deadline for each key, at most. Times are milliseconds of the caller's clock."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from django.db import close_old_connections
 from django.utils import timezone
@@ -42,8 +42,6 @@ from ottla.django.results import (
 )
 from ottla.model.errors import MessageTooLargeError
 from ottla.v1.share_groups_pb2 import Acknowledgement
-
-T = TypeVar("T")
 
 UNKNOWN_WORKER: Final = "unknown"
 """Stands for the worker of an earlier attempt. Django counts attempts by their workers."""
@@ -151,7 +149,7 @@ def _run(sender: type, result: base.TaskResult, attempt: _Attempt, job: Job) -> 
         _finish(sender, result, base.TaskResultStatus.SUCCESSFUL)
 
 
-def _patiently(call: Callable[[], T]) -> T:
+def _patiently[T](call: Callable[[], T]) -> T:
     with untimed():
         return until_stored(call)
 

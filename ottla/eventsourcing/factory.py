@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from eventsourcing.persistence import InfrastructureFactory, ProgrammingError
 from eventsourcing.utils import Environment, EnvType, resolve_topic, strtobool
 
@@ -16,8 +14,6 @@ from ottla.eventsourcing.recorders import (
     OttlaTrackingRecorder,
 )
 from ottla.eventsourcing.topic import SNAPSHOT_SETTINGS, EventTopic, persistence_errors
-
-Recorder = TypeVar("Recorder", bound=OttlaRecorder)
 
 
 class OttlaFactory(InfrastructureFactory[OttlaTrackingRecorder]):
@@ -55,7 +51,7 @@ class OttlaFactory(InfrastructureFactory[OttlaTrackingRecorder]):
         while self._topics:
             self._topics.pop().close()
 
-    def _class_in(
+    def _class_in[Recorder: OttlaRecorder](
         self, variable: str, base: type[Recorder], given: type[Recorder] | None = None
     ) -> type[Recorder]:
         path = self.env.get(variable)

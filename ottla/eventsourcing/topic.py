@@ -9,7 +9,7 @@ import asyncio
 import weakref
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from eventsourcing.persistence import DataError, InterfaceError, OperationalError, ProgrammingError
 
@@ -27,8 +27,6 @@ from ottla.model.limits import KIB, MIB
 from ottla.record.batch import split_batches
 from ottla.record.records import Record, iterate_records
 from ottla.v1.log_pb2 import FetchPartition
-
-Result = TypeVar("Result")
 
 _SETTINGS: Final = {
     "key.index": "true",
@@ -121,7 +119,7 @@ class EventTopic:
             "another with OTTLA_TOPIC_PREFIX"
         )
 
-    def _call(self, work: Callable[..., Awaitable[Result]], *arguments: object) -> Result:
+    def _call[Result](self, work: Callable[..., Awaitable[Result]], *arguments: object) -> Result:
         async def connected(client: tuple[Admin, asyncio.Lock]) -> Result:
             admin, starting = client
             async with starting:

@@ -147,7 +147,7 @@ def _results(results: Iterable[AclResult]) -> list[access_pb2.AclResult]:
     ]
 
 
-def _value(kind: type[N], number: int) -> N:
+def _value[N: IntEnum](kind: type[N], number: int) -> N:
     try:
         return kind(number)
     except ValueError:

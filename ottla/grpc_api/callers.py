@@ -105,7 +105,7 @@ class Callers:
         if _AUTHORIZATION in metadata:
             try:
                 user, proof_ends_s, proof = await self._user(metadata[_AUTHORIZATION])
-            except (AuthenticationError, AuthenticationUnavailableError):
+            except AuthenticationError, AuthenticationUnavailableError:
                 if self._checks_users:
                     raise
             else:

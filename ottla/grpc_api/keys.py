@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection
 from copy import deepcopy
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import grpc
 
@@ -35,8 +35,6 @@ from ottla.v1 import keys_pb2_grpc as pb_grpc
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 RESPONSE_COPIES: Final = 4
 """Of a record while it is sent: in its response, in a stream's message, serialized, and in gRPC."""
@@ -100,7 +98,7 @@ class KeysServicer(pb_grpc.KeysServicer):
         async with self._calls.stream("KeyStream", context) as call:
             await _Stream(self._keys, self._calls.memory.responses, context, call).run()
 
-    async def _serve(
+    async def _serve[Request, Response](
         self,
         method: Callable[[KeysService, Request, Reservation], Awaitable[Response]],
         request: Request,

@@ -146,7 +146,7 @@ class _Walk:
     def run(self, shape: Shape) -> int:
         try:
             self._large_message(shape, 0, len(self._view))
-        except (IndexError, MalformedError):
+        except IndexError, MalformedError:
             raise InvalidRequestError(
                 f"the request of {len(self._view)} bytes is truncated, or is not valid protobuf"
             ) from None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from enum import IntEnum
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from msgspec.structs import asdict
 
@@ -21,8 +21,6 @@ from ottla.v1 import share_groups_pb2 as pb
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
-
-Choice = TypeVar("Choice", bound=IntEnum)
 
 
 class ShareJobsMethods:
@@ -124,7 +122,7 @@ class ShareJobsMethods:
             return pb.ChangeScheduledResponse(**asdict(change))
 
 
-def _chosen(kind: type[Choice], field: str, number: int) -> Choice:
+def _chosen[Choice: IntEnum](kind: type[Choice], field: str, number: int) -> Choice:
     try:
         return kind(number)
     except ValueError:

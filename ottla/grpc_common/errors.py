@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import logging
 import uuid
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, cast
 
 from ottla.model.errors import OttlaError
 from ottla.v1 import types_pb2
@@ -28,7 +28,7 @@ MESSAGE_CHARACTERS_MAX: Final = 500
 """The greatest length of an error's message. A status is sent as headers, all of which together
 have 8 KiB, and contains the message twice; a character may take three bytes."""
 
-Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+type Context = "grpc.aio.ServicerContext[Any, Any]"
 
 _LOGGER = logging.getLogger(__name__)
 

@@ -30,7 +30,7 @@ def take_field(message: memoryview, number: int) -> tuple[bytes, memoryview]:
     """
     try:
         return _take_field(message, number)
-    except (IndexError, KeyError):
+    except IndexError, KeyError:
         raise MalformedError(
             f"the message of {len(message)} bytes is truncated, or is not valid protobuf"
         ) from None

@@ -35,8 +35,6 @@ from typing import (
     Any,
     Final,
     NamedTuple,
-    TypeAlias,
-    TypeVar,
     Union,
     cast,
     get_args,
@@ -68,10 +66,8 @@ OTHER_NAMES: Final[Mapping[tuple[str, str], str]] = {
 
 _SCALARS: Final = frozenset({int, float, bool, str, bytes})
 
-V = TypeVar("V")
-M = TypeVar("M", bound=Message)
 
-TypeForm: TypeAlias = Any
+type TypeForm = Any
 """A type, or what is written like one: ``tuple[int, ...]``, ``str | None``."""
 
 
@@ -91,13 +87,13 @@ class _Field(NamedTuple):
     """Returns the field's value from the enclosing message."""
 
 
-def message_of(kind: type[M], value: object, /, **given: object) -> M:
+def message_of[M: Message](kind: type[M], value: object, /, **given: object) -> M:
     """Return the message for a value; the fields in ``given`` are set instead of converted."""
     form: TypeForm = type(value)
     return kind(**conversion_of(form, kind.DESCRIPTOR, *given).encode(value), **given)
 
 
-def value_of(kind: type[V], message: Message, /, **given: object) -> V:
+def value_of[V](kind: type[V], message: Message, /, **given: object) -> V:
     """Return the value in a message; the fields in ``given`` are set instead of converted.
 
     Raises :exc:`ValueError` for an invalid UUID or enum value.

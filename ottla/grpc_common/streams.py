@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc
 
 from ottla.runtime.futures import may_go_unretrieved, shield
-
-RequestT = TypeVar("RequestT")
 
 WRITE_ENDS_MS: Final = 500
 """For a message that is being written when the call is to end."""
@@ -23,7 +21,7 @@ WRITE_ENDS_MS: Final = 500
 _END_OF_STREAM: Final = grpc.aio.EOF  # type: ignore[attr-defined]  # not in the stubs
 
 
-async def next_request(
+async def next_request[RequestT](
     context: grpc.aio.ServicerContext[RequestT, Any],
 ) -> RequestT | None:
     """Wait for the client's next message; ``None`` once it has closed its side."""

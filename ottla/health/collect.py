@@ -11,7 +11,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
@@ -78,7 +78,6 @@ _SETTINGS: Final = (
 )
 _OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CONFIG)
 
-T = TypeVar("T")
 
 _FOREIGN: Final = "a broker of another cluster is there"
 
@@ -191,7 +190,7 @@ class Collector:
             unchecked=tuple(self._omissions.unchecked),
         )
 
-    async def _seen(
+    async def _seen[T](
         self,
         what: str,
         answer: Awaitable[T],
@@ -379,7 +378,7 @@ class Collector:
         self._has_all_readers &= not self._omissions.add_failures(what, partitions)
 
 
-async def _in_time(answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S) -> T:
+async def _in_time[T](answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S) -> T:
     try:
         async with asyncio.timeout(timeout_s):
             return await answer
@@ -387,7 +386,7 @@ async def _in_time(answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S) ->
         raise RequestTimedOutError(f"no response within {timeout_s:g} seconds") from None
 
 
-def _successes(results: Mapping[str, Result[T]]) -> dict[str, T]:
+def _successes[T](results: Mapping[str, Result[T]]) -> dict[str, T]:
     return {name: each for name, each in results.items() if not isinstance(each, OttlaError)}
 
 

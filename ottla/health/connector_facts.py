@@ -100,7 +100,7 @@ async def _recorded_states(admin: Admin, topic: TopicDescription) -> dict[str, s
             continue  # a task of a deleted connector
         try:
             state = msgspec.json.decode(value, type=_Status).state
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             continue  # not written by a worker
         states.setdefault(name.decode(errors="replace"), set()).add(state)
     return states

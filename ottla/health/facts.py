@@ -171,5 +171,5 @@ def number(settings: Mapping[str, str], key: str) -> int | None:
     """Return a setting that is a number; ``None`` if it was not seen."""
     try:
         return int(settings[key])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None

@@ -226,7 +226,7 @@ async def _describe_brokers(
         try:
             async with asyncio.timeout(_DESCRIBE_TIMEOUT_S):
                 return await admin.describe_broker(broker.broker_id, with_partitions=False)
-        except (OttlaError, TimeoutError):
+        except OttlaError, TimeoutError:
             return None
 
     answers = await asyncio.gather(*map(describe, cluster.brokers))

@@ -339,7 +339,7 @@ async def _has_succeeded(request: Head, responding: Coroutine[object, object, No
     assert serving is not None
     try:
         await task
-    except (ConnectionError, TimeoutError, ssl.SSLError, asyncio.CancelledError):
+    except ConnectionError, TimeoutError, ssl.SSLError, asyncio.CancelledError:
         pass  # a client that disconnects is not a failure
     except Exception as error:  # noqa: BLE001 -- a bug in one request must not stop the broker
         emit(PAGE_FAILED, path=request.path.decode("ascii"), error=error)

@@ -11,7 +11,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -57,7 +57,7 @@ class Decoded(NamedTuple):
     problem: str
 
 
-DecodedParts: TypeAlias = dict[tuple[int, Part], Decoded]
+type DecodedParts = dict[tuple[int, Part], Decoded]
 """By the record's position in its delivery."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import codecs
 from collections.abc import Collection, Iterator
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -20,8 +20,6 @@ from ottla.model.limits import MIB
 from ottla.record.builder import Headers
 from ottla.record.filters import is_same_json
 
-T = TypeVar("T", bound=Struct)
-
 QUERY_PARAMETERS_MAX: Final = 256
 """Nearly all of them may be record headers, or keys."""
 
@@ -36,7 +34,7 @@ _FIELDS_OF_COPIES: Final = (
 _ANY_JSON: Final = msgspec.json.Decoder(Raw)
 
 
-def decode_query(query: bytes, kind: type[T], *, repeatable: str = "header") -> T:
+def decode_query[T: Struct](query: bytes, kind: type[T], *, repeatable: str = "header") -> T:
     """Return the parameters of a query. None may be unknown, and only one repeated."""
     fields: dict[str, object] = {}
     if query.count(b"&") >= QUERY_PARAMETERS_MAX:
@@ -62,7 +60,7 @@ def decode_query(query: bytes, kind: type[T], *, repeatable: str = "header") -> 
         ) from None
 
 
-def decode_body(body: bytes, kind: type[T]) -> T:
+def decode_body[T: Struct](body: bytes, kind: type[T]) -> T:
     """Return the content of a JSON body."""
     ITEMS_DECODED.set([0])
     try:

@@ -9,7 +9,7 @@ import asyncio
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -30,8 +30,6 @@ from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.model import ResolvedSchema
 from ottla.schemas.worker import serve
 from ottla.schemas.worker_process import WorkerProcess
-
-T = TypeVar("T")
 
 CONVERTED_BYTES_MAX: Final = 8 * MIB
 """One key or value, as JSON or encoded. Decoding has this budget too: about 100,000 values."""
@@ -64,7 +62,7 @@ class SchemaWorker(WorkerProcess):
         """Return the bodies of JSON texts; raises as :meth:`WorkerProcess.call`."""
         return await self._finished(_Encode(schema, message, is_key, texts), list[Encoded])
 
-    async def _finished(self, request: Struct, result: type[T]) -> T:
+    async def _finished[T](self, request: Struct, result: type[T]) -> T:
         # Cancelling the call would kill the process, whenever any client disconnects.
         call = may_go_unretrieved(asyncio.ensure_future(self.call(request, result)))
         return await shield(call)

@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from math import inf
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from msgspec import Struct, field
 
@@ -30,8 +30,6 @@ from ottla.wire.api_keys import ApiKey
 
 Message = Any
 """A request or response of :mod:`ottla.wire.messages`."""
-
-M = TypeVar("M")
 
 
 BARE_TOKEN_VERSION: Final = -1
@@ -103,7 +101,7 @@ class RequestContext(Struct, frozen=True, kw_only=True):
         return self.connection.principal.removeprefix("User:")
 
 
-class Throttled(Struct, Generic[M], frozen=True):
+class Throttled[M](Struct, frozen=True):
     """A response, after which no request of the connection is begun for ``mute_ms`` (KIP-219).
 
     A handler returns this to a client that exceeds its quota
@@ -116,7 +114,7 @@ class Throttled(Struct, Generic[M], frozen=True):
     mute_ms: int
 
 
-def throttled_by(response: M, results: Iterable[object]) -> M | Throttled[M]:
+def throttled_by[M](response: M, results: Iterable[object]) -> M | Throttled[M]:
     """Return the response, with a throttle time if a quota rejected some of the results."""
     refusals = (each for each in results if isinstance(each, ThrottlingQuotaExceededError))
     wait_ms = max((refusal.wait_ms for refusal in refusals), default=0)
@@ -126,11 +124,11 @@ def throttled_by(response: M, results: Iterable[object]) -> M | Throttled[M]:
     return Throttled(response, wait_ms)
 
 
-def _unchanged(response: M) -> M:
+def _unchanged[M](response: M) -> M:
     return response
 
 
-class Begun(Generic[M]):
+class Begun[M]:
     """A request whose order-sensitive work is done; only its response is outstanding."""
 
     __slots__ = ()
@@ -154,7 +152,7 @@ class Begun(Generic[M]):
         return self.build()
 
 
-class KnownResponse(Begun[M]):
+class KnownResponse[M](Begun[M]):
     """A response that only waits for its turn."""
 
     __slots__ = ("_response",)
@@ -169,7 +167,7 @@ class KnownResponse(Begun[M]):
         return self._response
 
 
-class FutureResponse(Begun[M]):
+class FutureResponse[M](Begun[M]):
     """A response that ``respond`` makes from the result of a future or a coroutine."""
 
     __slots__ = ("_future", "_respond")
@@ -262,10 +260,7 @@ def admin_timeout_ms(timeout_ms: int) -> int:
     return min(timeout_ms, ADMIN_TIMEOUT_MAX_MS)
 
 
-R = TypeVar("R")
-
-
-def by_topic(results: Iterable[tuple[TopicPartition, R]]) -> dict[str, list[tuple[int, R]]]:
+def by_topic[R](results: Iterable[tuple[TopicPartition, R]]) -> dict[str, list[tuple[int, R]]]:
     """Return partition and result of each topic, all in the order in which they come."""
     topics: dict[str, list[tuple[int, R]]] = {}
     for (topic, partition), result in results:

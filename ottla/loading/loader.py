@@ -175,7 +175,7 @@ class Loader:
         """Pause a topic if the block fails, and store the reason."""
         try:
             yield
-        except (MovedError, NoTableError):
+        except MovedError, NoTableError:
             self._followed.pop(name, None)
         except (StoppedError, NoPrimaryKeyError, OttlaError) as error:
             self._stop(name, str(error))

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any
 
-Series = TypeVar("Series")
-
-Registry: TypeAlias = "list[Family[Any]]"
+type Registry = "list[Family[Any]]"
 """The metrics of one page, in its order."""
 
 
@@ -67,7 +65,7 @@ class HistogramSeries:
         self.total += value
 
 
-class Family(Generic[Series]):
+class Family[Series]:
     """The series of one metric, by the values of their labels."""
 
     def __init__(

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from msgspec import Struct
 
-Series: TypeAlias = Iterable[tuple[tuple[str, ...], float]]
+type Series = Iterable[tuple[tuple[str, ...], float]]
 """The label values and the value of each series."""
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from ottla.client.admin.session import session_of
 from ottla.client.coordinators import GroupCoordinator
@@ -18,8 +17,6 @@ from ottla.mirror.target import Copy, Target
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.runtime.bounded_map import for_each
-
-T = TypeVar("T")
 
 
 async def survey_groups(
@@ -85,7 +82,7 @@ async def _here(
     return _by_topic(offsets), await target.topics_read_by(group)
 
 
-def _by_topic(values: Mapping[TopicPartition, T]) -> dict[str, dict[TopicPartition, T]]:
+def _by_topic[T](values: Mapping[TopicPartition, T]) -> dict[str, dict[TopicPartition, T]]:
     found: dict[str, dict[TopicPartition, T]] = {}
     for partition, value in values.items():
         found.setdefault(partition.topic, {})[partition] = value

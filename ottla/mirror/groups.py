@@ -13,7 +13,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 from ottla.client.group_offsets import OffsetAndMetadata
@@ -34,7 +34,7 @@ TOPICS_AT_ONCE: Final = 8
 RECOMMIT_MS: Final = 30_000
 """Unchanged offsets are committed again at this interval, since they can expire or be deleted."""
 
-Offsets: TypeAlias = Mapping[TopicPartition, OffsetAndMetadata]
+type Offsets = Mapping[TopicPartition, OffsetAndMetadata]
 
 
 def selected(groups: Iterable[str], copies: Mapping[str, Copy]) -> list[str]:

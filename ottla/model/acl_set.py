@@ -9,13 +9,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ottla.model.acls import EVERY, Acl, AclFilter, PatternType, Resource, ResourceType
 from ottla.model.shared_map import SharedMap
-
-K = TypeVar("K")
-Inner = TypeVar("Inner")
 
 
 class Pattern(NamedTuple):
@@ -49,7 +46,7 @@ class AclSet(AbstractSet[Acl]):
         return acls if isinstance(acls, AclSet) else cls().changed(dict.fromkeys(acls, True))
 
     @classmethod
-    def _from_iterable(cls, items: Iterable[K], /) -> frozenset[K]:
+    def _from_iterable[K](cls, items: Iterable[K], /) -> frozenset[K]:
         """Make the result of an operator of sets."""
         return frozenset(items)
 
@@ -137,11 +134,11 @@ def _pattern_of(acl: Acl) -> Pattern:
     return Pattern(acl.resource_type, acl.name, acl.pattern_type)
 
 
-def _all_of(groups: Iterable[Mapping[K, Rules]]) -> Iterator[Acl]:
+def _all_of[K](groups: Iterable[Mapping[K, Rules]]) -> Iterator[Acl]:
     return (acl for group in groups for rules in group.values() for acl in rules)
 
 
-def _with_rules(
+def _with_rules[K, Inner](
     index: SharedMap[K, Mapping[Inner, Rules]], changes: Mapping[tuple[K, Inner], Rules]
 ) -> SharedMap[K, Mapping[Inner, Rules]]:
     changed: dict[K, dict[Inner, Rules]] = {}

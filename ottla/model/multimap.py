@@ -6,13 +6,9 @@ Values keep the order in which they were added, which makes a seed of the simula
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
-class MultiMap(Generic[K, V]):
+class MultiMap[K, V]:
     """A key takes memory only while it has values."""
 
     def __init__(self) -> None:

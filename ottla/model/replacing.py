@@ -1,4 +1,4 @@
-"""Python 3.13's ``copy.replace``, for both dataclasses and structs.
+"""Like ``copy.replace``, but mypy checks its keywords, for both dataclasses and structs.
 
 Public values are dataclasses. Values internal to a broker are ``msgspec.Struct``, whose methods are
 precompiled, whereas dataclasses generate and compile theirs at every start.

@@ -13,17 +13,13 @@ and added again may keep its earlier place.
 from __future__ import annotations
 
 from collections.abc import Collection, ItemsView, Iterator, KeysView, Mapping, ValuesView
-from typing import Any, Final, TypeVar, overload
-
-K = TypeVar("K")
-V = TypeVar("V")
-T = TypeVar("T")
+from typing import Any, Final, overload
 
 CHANGES_REMEMBERED_MAX: Final = 128
 """A comparison with an older copy reads all items, so at most once in this many changes."""
 
 
-class SharedMap(Mapping[K, V]):
+class SharedMap[K, V](Mapping[K, V]):
     """An immutable mapping whose changed copies share memory. Its values are never ``None``."""
 
     __slots__ = ("_count", "_history", "_layers", "_version")
@@ -64,7 +60,7 @@ class SharedMap(Mapping[K, V]):
     def get(self, key: K, /) -> V | None: ...
 
     @overload
-    def get(self, key: K, default: V | T, /) -> V | T: ...
+    def get[T](self, key: K, default: V | T, /) -> V | T: ...
 
     def get(self, key: K, default: Any = None, /) -> Any:
         """Return the value of a key, or ``default``."""
@@ -122,14 +118,14 @@ class SharedMap(Mapping[K, V]):
         return shared
 
 
-def with_changes(items: Mapping[K, V], changes: Mapping[K, V | None]) -> Mapping[K, V]:
+def with_changes[K, V](items: Mapping[K, V], changes: Mapping[K, V | None]) -> Mapping[K, V]:
     """Return a mapping with these changes, or the same one without any; ``None`` removes a key."""
     if not changes:
         return items
     return (items if isinstance(items, SharedMap) else SharedMap(items)).changed(changes)
 
 
-def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
+def changed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
     """Return the keys that only one of two mappings has, or whose values are different objects."""
     if before is after:
         return []
@@ -142,12 +138,12 @@ def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
     return [key for key in old | new if old.get(key) is not new.get(key)]
 
 
-def removed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
+def removed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
     """Return the keys that only the earlier of two mappings has."""
     return [key for key in changed_keys(before, after) if key not in after]
 
 
-def with_members(
+def with_members[K, V](
     sets: SharedMap[K, frozenset[V]], changes: Mapping[tuple[K, V], bool]
 ) -> SharedMap[K, frozenset[V]]:
     """Return a map of sets in which each pair of a key and a member is present, or is not."""

@@ -17,11 +17,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
-Declared: TypeAlias = "str | list[Declared] | Mapping[str, Declared]"
+type Declared = "str | list[Declared] | Mapping[str, Declared]"
 """The name of a type, a list of one type for an array, or the fields of an object."""
 
 TYPES_HEADER: Final = "ottla.types"
@@ -59,7 +59,7 @@ def declared_types(content: bytes | None) -> Declaration | None:
     """
     try:
         found = _known(msgspec.json.decode(content or b""), 0)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     fields = found[0] if isinstance(found, list) else found
     return Declaration(fields, isinstance(found, list)) if isinstance(fields, dict) else None

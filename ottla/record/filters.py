@@ -143,7 +143,7 @@ def _may_name_schemas(payload: bytes) -> bool:
             if length > 0 and not payload[position]:
                 return True
             position += max(length, 0)
-    except (IndexError, InvalidRecordError):
+    except IndexError, InvalidRecordError:
         return True
     is_tombstone = length < 0
     return is_tombstone or any(payload.find(sign, position) >= 0 for sign in _SIGNS_OF_SCHEMAS)
@@ -294,7 +294,7 @@ def is_same_json(one: bytes, other: bytes) -> bool:
     """Return whether two JSON texts differ only in the white space between their tokens."""
     try:
         return msgspec.json.format(one, indent=-1) == msgspec.json.format(other, indent=-1)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return False
 
 

@@ -67,5 +67,5 @@ def payload_of(value: bytes | None) -> Payload | None:
     """Return what a stored record delivers; ``None`` if it is not a scheduled record."""
     try:
         return _DECODER.decode(memoryview(value or b"")[_PREFIX.size :])
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None

@@ -116,7 +116,7 @@ def decode_position(position: str) -> PlainPosition:
     """Return the contents of a position without a group; raise :exc:`InvalidRequestError`."""
     try:
         return _decode_position(position)
-    except (ValueError, IndexError, InvalidRecordError):
+    except ValueError, IndexError, InvalidRecordError:
         raise InvalidRequestError(
             f"{position[:60]!r} is not the position of a subscription without a group; send the "
             "position of a response unchanged"

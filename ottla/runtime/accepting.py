@@ -71,7 +71,7 @@ class Acceptor:
         loop = asyncio.get_running_loop()
         try:
             accepted, _ = listening.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return
         except OSError as error:
             _report(listening, str(error.strerror))

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 
 from ottla.model.errors import OttlaError
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-async def for_each(
+async def for_each[T, R](
     items: Iterable[T], call: Callable[[T], Awaitable[R]], *, at_once: int
 ) -> list[R]:
     """Start the calls in order, and return their results in order.

@@ -7,7 +7,7 @@ the HTTP status and the store's error code are taken from them, and the rest is 
 from __future__ import annotations
 
 import re
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from msgspec import Struct
 
@@ -22,7 +22,7 @@ from ottla.runtime.objects import (
     StoreUnavailableError,
 )
 
-Action: TypeAlias = Literal["list", "read", "write", "create", "delete"]
+type Action = Literal["list", "read", "write", "create", "delete"]
 
 _STATUS: Final = re.compile(r"(?:status code: |\(code: )([0-9]{3})\b")
 _CODE: Final = re.compile(r"(?:<Code>|\(code: )([A-Za-z][A-Za-z0-9.]{1,59})[<)]")

@@ -17,7 +17,7 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import cache, partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, Final, Literal, NoReturn, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, NoReturn
 
 from ottla.model.extras import how_to_install
 from ottla.model.limits import MIB
@@ -38,8 +38,8 @@ from ottla.runtime.objects import (
 if TYPE_CHECKING:
     from obstore.store import AzureStore, GCSStore, S3Store
 
-_Client: TypeAlias = "S3Store | GCSStore | AzureStore"
-_Mode: TypeAlias = Literal["create", "overwrite"]
+type _Client = "S3Store | GCSStore | AzureStore"
+type _Mode = Literal["create", "overwrite"]
 
 TIMEOUTS: Final = {
     "check": {"timeout": "3s"},
@@ -68,8 +68,6 @@ _IN_HEADERS: Final = (
     *("GOOGLE_BEARER_TOKEN", "AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_TOKEN"),
 )
 """obstore panics if one of them is not a valid part of a request."""
-
-T = TypeVar("T")
 
 
 class BucketStore:
@@ -171,7 +169,7 @@ class BucketStore:
         if not self._is_checked:
             self.check()
 
-    def _call(self, action: Action, name: str, call: Callable[[], T]) -> T:
+    def _call[T](self, action: Action, name: str, call: Callable[[], T]) -> T:
         if isinstance(result := _attempt(call), Failure):
             self._raise(result, action, name)
         return result
@@ -183,7 +181,7 @@ class BucketStore:
         raise error
 
 
-def _attempt(call: Callable[[], T]) -> T | Failure:
+def _attempt[T](call: Callable[[], T]) -> T | Failure:
     """Return a failure instead of raising it, so that no traceback has the original's text."""
     from obstore.exceptions import BaseError  # noqa: PLC0415 -- an extra
 

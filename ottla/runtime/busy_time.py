@@ -5,13 +5,11 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Callable, Generator
 from types import coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 @coroutine
-def measured(awaitable: Awaitable[T], spend: Callable[[float], None]) -> Generator[Any, Any, T]:
+def measured[T](awaitable: Awaitable[T], spend: Callable[[float], None]) -> Generator[Any, Any, T]:
     """Await something; ``spend`` gets the microseconds of each of its steps."""
     steps = awaitable if isinstance(awaitable, Generator) else awaitable.__await__()
     error: BaseException | None = None

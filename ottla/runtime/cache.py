@@ -16,17 +16,14 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from sys import getsizeof
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import astuple
 
 from ottla.runtime.clock import Clock
 
-Key = TypeVar("Key", bound=Hashable)
-Value = TypeVar("Value")
-
-Weigh: TypeAlias = Callable[[Key, Value], int]
+type Weigh[Key: Hashable, Value] = Callable[[Key, Value], int]
 
 IDLE_MS: Final = 6 * 60_000
 """Longer than the default intervals of periodic readers, such as the check of retention."""
@@ -60,7 +57,7 @@ def _one(*_: object) -> int:
     return 1
 
 
-class Cache(Generic[Key, Value]):
+class Cache[Key: Hashable, Value]:
     """Holds entries up to a total weight, but always the newest. It is thread-safe."""
 
     def __init__(self, weight_max: int, *, weigh: Weigh[Key, Value] = _one) -> None:
@@ -120,7 +117,9 @@ class Cache(Generic[Key, Value]):
         self._weight_left += self._entries.popitem(last=False)[1][1]
 
 
-def remembered(bytes_max: int) -> Callable[[Callable[[Key], Value]], Callable[[Key], Value]]:
+def remembered[Key: Hashable, Value](
+    bytes_max: int,
+) -> Callable[[Callable[[Key], Value]], Callable[[Key], Value]]:
     """Decorate a function of one argument so that a :class:`Memo` keeps its results."""
 
     def decorate(compute: Callable[[Key], Value]) -> Callable[[Key], Value]:
@@ -136,12 +135,12 @@ def remembered(bytes_max: int) -> Callable[[Callable[[Key], Value]], Callable[[K
     return decorate
 
 
-class _Used(Struct, Generic[Value]):
+class _Used[Value](Struct):
     value: Value
     at_ms: int
 
 
-class ExpiringCache(Generic[Key, Value]):
+class ExpiringCache[Key: Hashable, Value]:
     """A :class:`Cache` in which new entries also displace those unused for ``IDLE_MS``."""
 
     def __init__(self, weight_max: int, clock: Clock, *, weigh: Weigh[Key, Value] = _one) -> None:
@@ -174,7 +173,7 @@ class ExpiringCache(Generic[Key, Value]):
             self._cache.discard(key)
 
 
-class Memo(dict[Key, Value]):
+class Memo[Key: Hashable, Value](dict[Key, Value]):
     """Results that are cheap to compute again, and are read as quickly as from any dictionary.
 
     A new one displaces all others if it does not fit, or if the oldest has reached ``IDLE_MS``.

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-class Computed(Sequence[T]):
+class Computed[T](Sequence[T]):
     """Nothing is cached, so an item shows the state at the moment of reading."""
 
     def __init__(self, length: int, item_at: Callable[[int], T]) -> None:

@@ -6,13 +6,11 @@ import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
 from enum import Enum
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.model.limits import KIB
 from ottla.runtime.memory import decompression_slots, memory_budget
 from ottla.runtime.scheduler import Work, give_way
-
-T = TypeVar("T")
 
 INLINE_BYTES_MAX: Final = 64 * KIB
 """Decoding this much takes a millisecond or two, which is not worth a thread."""
@@ -23,7 +21,7 @@ STEP_BYTES: Final = 2 * KIB
 _SMALL_STEPS_MAX: Final = INLINE_BYTES_MAX // STEP_BYTES
 
 
-async def decode_off_loop(
+async def decode_off_loop[T](
     size_bytes: int, work: Callable[[], T], threads: Executor | None = None
 ) -> T:
     """Run ``work`` on ``size_bytes`` of records: inline if they are few, otherwise on a thread.
@@ -35,7 +33,7 @@ async def decode_off_loop(
     return await decode_on_thread(work, threads)
 
 
-async def decode_on_thread(work: Callable[[], T], threads: Executor | None = None) -> T:
+async def decode_on_thread[T](work: Callable[[], T], threads: Executor | None = None) -> T:
     """Run ``work`` on a thread, within the limit of concurrent decompressions."""
 
     def in_slot() -> T:
@@ -60,7 +58,7 @@ class SlicedDecoding:
     def __init__(self) -> None:
         self._large = asyncio.Semaphore(memory_budget().decompressions)
 
-    async def next_result(self, steps: Iterator[T | Pause], size_bytes: int) -> T | None:
+    async def next_result[T](self, steps: Iterator[T | Pause], size_bytes: int) -> T | None:
         """Return the next result from ``size_bytes`` of batches; ``None`` after the last."""
         step: T | Pause | None = Pause.STEP
         small_steps = _SMALL_STEPS_MAX if size_bytes <= INLINE_BYTES_MAX else 0

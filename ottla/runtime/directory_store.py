@@ -143,7 +143,7 @@ class DirectoryStore:
             try:
                 self._write(temporary, content)
                 yield temporary
-            except (OSError, StoreUnavailableError, StoreRejectedError):
+            except OSError, StoreUnavailableError, StoreRejectedError:
                 with suppress(OSError):
                     self._files.remove(temporary)
                 raise
@@ -157,7 +157,7 @@ class DirectoryStore:
                 self._files.make_directory(path.parent)
                 file = self._files.open(path, create=True)
                 break
-            except (FileNotFoundError, FileExistsError):
+            except FileNotFoundError, FileExistsError:
                 if not remaining:
                     raise
         with closing(file):
@@ -176,7 +176,7 @@ class DirectoryStore:
         """Return the entries of a directory; ``None`` if it is a file, or missing."""
         try:
             return [name for name in self._files.list(path) if name not in _NOT_OBJECTS]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
 
     def _walk(self, directory: str) -> Iterator[StoredObject]:

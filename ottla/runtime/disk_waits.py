@@ -9,9 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
-from typing import NamedTuple, TypeVar
-
-Result = TypeVar("Result")
+from typing import NamedTuple
 
 
 class DiskWait(NamedTuple):
@@ -30,7 +28,7 @@ class DiskCalls:
         self._serials = count()
         self._running: dict[int, DiskWait] = {}
 
-    def run(self, operation: str, path: Path, call: Callable[[], Result]) -> Result:
+    def run[Result](self, operation: str, path: Path, call: Callable[[], Result]) -> Result:
         """Make ``call``, and list it among the :meth:`waits` until it returns."""
         serial = next(self._serials)
         self._running[serial] = DiskWait(operation, serial, path)

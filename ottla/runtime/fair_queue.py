@@ -11,10 +11,7 @@ import heapq
 import itertools
 from collections import deque
 from collections.abc import Hashable
-from typing import Final, Generic, TypeVar
-
-C = TypeVar("C", bound=Hashable)
-T = TypeVar("T")
+from typing import Final
 
 POSITIONS_MAX: Final = 10_000
 """Idle clients that are remembered. If pruning would keep over half as many, all are forgotten."""
@@ -26,7 +23,7 @@ JOINING_S: Final = 0.0001
 changing its name would hold the queue there, and starve the others."""
 
 
-class FairQueue(Generic[C, T]):
+class FairQueue[C: Hashable, T]:
     """Call :meth:`take` and :meth:`charge` alternately."""
 
     def __init__(self) -> None:

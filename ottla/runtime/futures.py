@@ -8,19 +8,16 @@ wrong: the waiting task has ended.
 from __future__ import annotations
 
 import asyncio
-from typing import Any, TypeVar
-
-T = TypeVar("T")
-F = TypeVar("F", bound="asyncio.Future[Any]")
+from typing import Any
 
 
-def may_go_unretrieved(future: F) -> F:
+def may_go_unretrieved[F: "asyncio.Future[Any]"](future: F) -> F:
     """Have no warning logged if ``future`` fails and no task waits for it; return it."""
     future.add_done_callback(_retrieve)
     return future
 
 
-def shield(work: asyncio.Future[T]) -> asyncio.Future[T]:
+def shield[T](work: asyncio.Future[T]) -> asyncio.Future[T]:
     """Return a future with the outcome of ``work``; cancelling it does not cancel ``work``.
 
     On Python 3.14, :func:`asyncio.shield` logs an error if the work fails after one waiter was
@@ -56,23 +53,6 @@ def drop_tracebacks(error: BaseException) -> None:
         error = pending.pop()
         pending += {error.__cause__, error.__context__} - {None}  # type: ignore[arg-type]
         error.__traceback__ = error.__cause__ = error.__context__ = None
-
-
-def freed_when_cancelled(task: asyncio.Task[T]) -> asyncio.Task[T]:
-    """Have the frames of ``task`` freed as soon as it ends by cancellation; return it.
-
-    On Python 3.11, a cancelled :class:`asyncio.TaskGroup` leaves them in a cycle.
-    """
-    task.add_done_callback(_drop_cancellation)
-    return task
-
-
-def _drop_cancellation(task: asyncio.Task[Any]) -> None:
-    if task.cancelled():
-        try:
-            task.result()
-        except asyncio.CancelledError as cancellation:
-            drop_tracebacks(cancellation)
 
 
 def _retrieve(future: asyncio.Future[Any]) -> None:

@@ -72,7 +72,7 @@ def has_three_generations(collector: ModuleType = gc) -> bool:
         probes: list[list[None]] = [[] for _ in range(_PROBES)]
         collector.collect(0)
         return has_threshold and _count(0, collector) < len(probes) <= _count(1, collector)
-    except (AttributeError, TypeError, ValueError):  # its interface differs too
+    except AttributeError, TypeError, ValueError:  # its interface differs too
         return False
 
 

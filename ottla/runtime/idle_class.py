@@ -14,9 +14,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import Final, NamedTuple
 
 SHARE_MIN: Final = 0.25
 """With less of a processor, a busy broker would be written to faster than it is compacted."""
@@ -68,7 +66,7 @@ class StarvationWatch:
         self._sample = sample
         self._runnable: list[CpuUse] = []
 
-    async def wait(self, receive: Callable[[], Awaitable[T]]) -> T:
+    async def wait[T](self, receive: Callable[[], Awaitable[T]]) -> T:
         """Return the result of ``receive``, which is restarted; raises :exc:`StarvedError`."""
         while True:
             with suppress(TimeoutError):

@@ -19,7 +19,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.runtime.logging import Event, Severity, emit
 
@@ -28,8 +28,6 @@ NOT_AT_LOCALHOST: Final = Event("network.localhost_taken", Severity.WARNING)
 EVERY_ADDRESS: Final = frozenset({"0.0.0.0", "::", "[::]", "*"})  # noqa: S104 -- recognised
 _THIS_MACHINE: Final = frozenset({"127.0.0.1", "localhost"})
 _NOT_HERE: Final = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT})
-
-T = TypeVar("T")
 
 
 class Place(NamedTuple):
@@ -62,7 +60,7 @@ def places_of(host: str) -> Sequence[Place]:
     return list(dict.fromkeys(Place(family, _host(place)) for family, _, _, _, place in found))
 
 
-def listen_at(
+def listen_at[T](
     places: Sequence[Place], port: int, listen: Callable[[Place, int], tuple[T, int]]
 ) -> tuple[list[T], int]:
     """Have ``listen`` take one port at all ``places``; return what it returned, and the port.

@@ -205,7 +205,8 @@ class _TextFormatter(logging.Formatter):
 def _keep(record: logging.LogRecord) -> bool:
     """Keep an event for bug reports; as a filter, it lets every event pass."""
     if record.levelno >= Severity.INFO:
-        error, is_warning = record.exc_info and record.exc_info[1], record.levelno > Severity.INFO
+        error = record.exc_info[1] if record.exc_info else None
+        is_warning = record.levelno > Severity.INFO
         with suppress(Exception):  # as in a handler: a value that cannot be printed is no failure
             RECENT_EVENTS.add(_heading_of(record), _fields_of(record), error, is_warning=is_warning)
     return True

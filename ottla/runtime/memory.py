@@ -114,7 +114,7 @@ def memory_limit_bytes(
     for path in _limit_files(membership, groups):
         try:
             limits.append(int(path.read_text()))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue  # there is no such group, or no limit ("max")
     return min(limits)
 

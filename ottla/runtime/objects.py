@@ -16,7 +16,7 @@ from __future__ import annotations
 import builtins
 import re
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -32,7 +32,7 @@ CHECK_TIMEOUT_MS: Final = 5_000
 DENIED_DELETIONS_MAX: Final = 100
 """A call gives up after so many, because probably no object may be deleted."""
 
-Content: TypeAlias = Buffer | builtins.list[Buffer]
+type Content = Buffer | builtins.list[Buffer]
 """An object's bytes, possibly in pieces. The caller must not change them afterwards."""
 
 _NAME: Final = re.compile(r"[\w=-][\w.=-]*(/[\w=-][\w.=-]*)*", re.ASCII)

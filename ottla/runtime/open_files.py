@@ -32,7 +32,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.runtime.disk_waits import DiskCalls
 from ottla.runtime.file_errors import NO_DESCRIPTOR, is_medium_error
@@ -47,8 +47,6 @@ FILES_LOOKED_AT_FOR_DESCRIPTOR: Final = 64
 """Open files that are examined to find an idle one to close before another is opened: a few
 microseconds.
 """
-
-Result = TypeVar("Result")
 
 
 class OpenFile:
@@ -296,7 +294,7 @@ class OpenFiles:
     def release_preallocations(self, directory: Path) -> None:
         self._file_system.release_preallocations(directory)  # With many files, slow is no stall.
 
-    def _status(self, path: Path, call: Callable[[Path], Result]) -> Result:
+    def _status[Result](self, path: Path, call: Callable[[Path], Result]) -> Result:
         return self.calls.run("reading a file's status", path, partial(call, path))
 
     # --- For the files ----------------------------------------------------------------------
@@ -317,7 +315,7 @@ class OpenFiles:
             file.used = True
             return file.inner
 
-    def holding(self, file: OpenFile, work: Callable[[File], Result]) -> Result:
+    def holding[Result](self, file: OpenFile, work: Callable[[File], Result]) -> Result:
         """Have the file keep its descriptor during ``work``."""
         with self._lock:
             inner = self.reopened(file)
@@ -343,7 +341,9 @@ class OpenFiles:
 
     # --- Descriptors; with the lock -----------------------------------------------------------
 
-    def _sparing(self, operation: str, path: Path, call: Callable[[Path], Result]) -> Result:
+    def _sparing[Result](
+        self, operation: str, path: Path, call: Callable[[Path], Result]
+    ) -> Result:
         """Do what needs a descriptor for a moment; if there is none, take some back first."""
         work = partial(self.calls.run, operation, path, partial(call, path))
         try:

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Generic, TypeVar
 
 from ottla.runtime.waiting import wait_for_event
 
-ItemT = TypeVar("ItemT")
 
-
-class Outbox(Generic[ItemT]):
+class Outbox[ItemT]:
     """The calls or replies that one end has not written yet, by number."""
 
     def __init__(self, message_bytes_max: int) -> None:

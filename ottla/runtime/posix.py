@@ -28,7 +28,7 @@ import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from ottla.runtime.bad_blocks import BadBlocks
 from ottla.runtime.files import Buffer
@@ -63,7 +63,7 @@ _UNCOPIED_BYTES_MIN: Final = 64 << 10
 """Copying less than this costs less than the objects that avoid it."""
 
 
-ReadAtOnce: TypeAlias = Callable[[int, int, int], bytes | None]
+type ReadAtOnce = Callable[[int, int, int], bytes | None]
 """Reads from a descriptor at a position so many bytes; ``None``: that would have to wait for the
 disk. Raises :exc:`OSError` with one of a few numbers where the system does not say."""
 

@@ -30,7 +30,7 @@ import asyncio
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from enum import Enum
 from heapq import heapify, heappop, heappush
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from sortedcontainers import SortedDict
 
@@ -38,8 +38,6 @@ from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
 from ottla.model.limits import WAITERS_MAX
 from ottla.runtime.clock import Clock
 from ottla.runtime.futures import may_go_unretrieved
-
-K = TypeVar("K", bound=Hashable)
 
 
 class Outcome(Enum):
@@ -53,7 +51,7 @@ Done = Callable[[Outcome | OttlaError], None]
 """Called once when a waiter wakes up; not when it is cancelled."""
 
 
-class Waiter(Generic[K]):
+class Waiter[K: Hashable]:
     """Something that waits; for its owner a handle to cancel it by, and not to be changed."""
 
     __slots__ = ("conditions", "deadline_ms", "done", "pending", "weight")
@@ -72,7 +70,7 @@ class Waiter(Generic[K]):
         return f"<Waiter for {conditions}{'' if self.pending else ', woken'}>"
 
 
-class _Queue(Generic[K]):
+class _Queue[K: Hashable]:
     """The waiters of one key, the lowest threshold first, and cancelled_entries of former ones."""
 
     __slots__ = ("cancelled_entries", "heap")
@@ -82,7 +80,7 @@ class _Queue(Generic[K]):
         self.cancelled_entries = 0
 
 
-class Purgatory(Generic[K]):
+class Purgatory[K: Hashable]:
     """The waiting requests of one kind; ``K`` is what they wait at, mostly a partition."""
 
     def __init__(self, clock: Clock, *, waiters_max: int = WAITERS_MAX) -> None:

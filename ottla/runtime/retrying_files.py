@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from ottla.runtime.file_errors import passes, synced
 from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
@@ -17,10 +16,8 @@ from ottla.runtime.files import Buffer, DirectoryLock, File, FileSystem
 Wait = Callable[[OSError], None]
 """Wait a little because of this, and return to try again; or raise it."""
 
-Result = TypeVar("Result")
 
-
-def _until_done(work: Callable[[], Result], wait: Wait) -> Result:
+def _until_done[Result](work: Callable[[], Result], wait: Wait) -> Result:
     while True:  # ends when there is room, or the caller is not to wait any more
         try:
             return work()
@@ -132,5 +129,5 @@ class RetryingFileSystem:
     def release_preallocations(self, directory: Path) -> None:
         self._file_system.release_preallocations(directory)
 
-    def _do(self, work: Callable[[], Result]) -> Result:
+    def _do[Result](self, work: Callable[[], Result]) -> Result:
         return _until_done(work, self._wait)

@@ -24,13 +24,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from contextvars import Context, ContextVar
 from enum import StrEnum
 from types import coroutine
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
 from ottla.runtime.fair_queue import FairQueue
-
-T = TypeVar("T")
 
 SLICE_S: Final = 0.0005
 """The time after which :func:`give_way` ends a turn. A write waits for two or three slices."""
@@ -167,7 +165,7 @@ class Lane:
         """How many empty iterations would repay the lane's debt."""
         return max(0.0, -self._left_s / self.allowance.fixed_s)
 
-    def run(self, step: Callable[[], T]) -> T:
+    def run[T](self, step: Callable[[], T]) -> T:
         """Call ``step`` now, as a turn of :data:`CLIENT` or as part of the turn in progress."""
         scheduler = self._scheduler
         if is_new := scheduler.turn_began_s is None:
@@ -386,7 +384,7 @@ async def give_way(work: Work = Work.BULK) -> None:
         await turn(work)
 
 
-async def paced(
+async def paced[T](
     items: Iterable[T], work: Work = Work.BULK, *, slice_s: float = SLICE_S
 ) -> AsyncIterator[T]:
     """Yield the items, with a new turn after each slice. Outside a turn, the first needs none."""
@@ -401,7 +399,7 @@ async def paced(
         yield item
 
 
-async def in_slices(steps: Generator[None, None, T]) -> T:
+async def in_slices[T](steps: Generator[None, None, T]) -> T:
     """Return the result of a computation that yields wherever it may :func:`give_way`."""
     try:
         while True:
@@ -412,7 +410,7 @@ async def in_slices(steps: Generator[None, None, T]) -> T:
         return result
 
 
-def start_scheduled(steps: Coroutine[Any, Any, T], work: Work) -> asyncio.Task[T]:
+def start_scheduled[T](steps: Coroutine[Any, Any, T], work: Work) -> asyncio.Task[T]:
     """Start a task that is :func:`scheduled`."""
 
     async def run() -> T:
@@ -424,7 +422,7 @@ def start_scheduled(steps: Coroutine[Any, Any, T], work: Work) -> asyncio.Task[T
 
 
 @coroutine
-def scheduled(awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
+def scheduled[T](awaitable: Awaitable[T], work: Work) -> Generator[Any, Any, T]:
     """Await something, with a turn for its start and for each time that it is woken.
 
     A cancellation or a failed future does not wait. Tasks that it starts are not scheduled.

@@ -4,13 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Hashable, Iterator
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 
 from ottla.runtime.scheduler import give_way
-
-K = TypeVar("K", bound=Hashable)
-T = TypeVar("T")
-V = TypeVar("V")
 
 RECENT_KEPT_S: Final = 1.0
 """Readers that follow a log come within milliseconds of each other."""
@@ -21,11 +17,11 @@ _ENTRY_BYTES: Final = 1_000
 _PIECES_PER_STEP: Final = 8
 """Pieces between two looks at the time."""
 
-Encodings: TypeAlias = dict[Hashable, Any]
+type Encodings = dict[Hashable, Any]
 """The encoded forms of a shared value, by format. A changed copy must not keep them."""
 
 
-class Recent(Generic[K, V]):
+class Recent[K: Hashable, V]:
     """Values of the last moment. All are dropped together, when they are too large or too old."""
 
     def __init__(self, bytes_max: int) -> None:
@@ -53,7 +49,7 @@ class Recent(Generic[K, V]):
         self._room_bytes, self._expiry = self._bytes_max, None
 
 
-def encoded_once(
+def encoded_once[V, T](
     encodings: Encodings | None, form: Hashable, encode: Callable[[V], T], value: V
 ) -> T:
     """Return ``encode(value)``; for a shared value, the result of the first call."""

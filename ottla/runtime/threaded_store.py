@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor, Future
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from ottla.runtime.objects import (
     CALL_TIMEOUT_MS,
@@ -23,8 +23,6 @@ from ottla.runtime.objects import (
 CALLS_AT_ONCE: Final = 16
 """Further calls wait, within their deadlines. Each may hold a chunk in memory."""
 
-T = TypeVar("T")
-
 
 class DaemonThreads(Executor):
     """A thread pool that does not delay the process's exit, because a store may hang."""
@@ -38,7 +36,7 @@ class DaemonThreads(Executor):
         self._waiting: dict[Future[Any], Callable[[], Any]] = {}
         self._turns: queue.SimpleQueue[Future[Any] | None] = queue.SimpleQueue()
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:  # noqa: ANN401
+    def submit[T](self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:  # noqa: ANN401
         future: Future[T] = Future()
         self._waiting[future] = partial(fn, *args, **kwargs)
         # A cancelled call releases its arguments at once, even if all threads hang.
@@ -108,14 +106,14 @@ class AwaitedStore(ObjectStore):
     def close(self) -> None:
         """Release nothing."""
 
-    async def _call(self, timeout_ms: int, call: Callable[[], T]) -> T:
+    async def _call[T](self, timeout_ms: int, call: Callable[[], T]) -> T:
         try:
             async with asyncio.timeout(timeout_ms / 1000):
                 return await self._run(call)
         except TimeoutError:
             raise timed_out(self.location, timeout_ms) from None
 
-    def _run(self, call: Callable[[], T]) -> Awaitable[T]:
+    def _run[T](self, call: Callable[[], T]) -> Awaitable[T]:
         raise NotImplementedError
 
 
@@ -129,5 +127,5 @@ class ThreadedStore(AwaitedStore):
     def close(self) -> None:
         self._threads.shutdown()
 
-    def _run(self, call: Callable[[], T]) -> Awaitable[T]:
+    def _run[T](self, call: Callable[[], T]) -> Awaitable[T]:
         return asyncio.wrap_future(self._threads.submit(call))

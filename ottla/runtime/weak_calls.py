@@ -8,20 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar, TypeVarTuple, cast
+from typing import cast
 from weakref import ref
 
-Owner = TypeVar("Owner")
-Arguments = TypeVarTuple("Arguments")
 
-
-def weakly(
+def weakly[Owner, *Arguments](
     owner: Owner, method: Callable[[Owner, *Arguments], None]
 ) -> Callable[[*Arguments], None]:
     """Return a callback that calls ``method`` of ``owner``, unless that has been freed."""
     return cast("Callable[[*Arguments], None]", partial(_call, ref(owner), method))
 
 
-def _call(reference: ref[Owner], method: Callable[..., None], *arguments: object) -> None:
+def _call[Owner](reference: ref[Owner], method: Callable[..., None], *arguments: object) -> None:
     if (owner := reference()) is not None:
         method(owner, *arguments)

@@ -12,7 +12,7 @@ import queue
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 
 class Nothing:
@@ -21,14 +21,12 @@ class Nothing:
 
 NOTHING: Final = Nothing()
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-Rounds = Generator[float | None, T | Nothing, None]
+type Rounds[T] = Generator[float | None, T | Nothing]
 """Yields seconds to wait; ``None``: until something comes."""
 
 
-class Worker(Protocol[T]):
+class Worker[T](Protocol):
     """See the module. All but :meth:`put` and :meth:`take` are for the event loop alone."""
 
     def put(self, item: T) -> None:
@@ -40,7 +38,7 @@ class Worker(Protocol[T]):
     def waiting(self) -> int:
         """Return how much is in the inbox."""
 
-    def call(self, work: Callable[[], R]) -> asyncio.Future[R]:
+    def call[R](self, work: Callable[[], R]) -> asyncio.Future[R]:
         """Do something there, before the rounds begin."""
 
     def start(self, rounds: Rounds[T]) -> asyncio.Future[None]:
@@ -50,7 +48,7 @@ class Worker(Protocol[T]):
         """Do nothing after the present work."""
 
 
-class WorkerThread(Generic[T]):
+class WorkerThread[T]:
     """A :class:`Worker` with a real thread."""
 
     def __init__(self, name: str) -> None:
@@ -68,13 +66,13 @@ class WorkerThread(Generic[T]):
         except queue.Empty:
             return NOTHING
 
-    def call(self, work: Callable[[], R]) -> asyncio.Future[R]:
+    def call[R](self, work: Callable[[], R]) -> asyncio.Future[R]:
         """See :class:`Worker`."""
         return self._loop.run_in_executor(self._executor, work)
 
     def start(self, rounds: Rounds[T]) -> asyncio.Future[None]:
         """See :class:`Worker`."""
-        # From Python 3.14 the executor's future is done at once if the thread has already ended.
+        # The executor's future is done at once if the thread has already ended.
         return self._loop.create_task(_later(self.call(partial(self._run, rounds))))
 
     def close(self) -> None:

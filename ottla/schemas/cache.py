@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from typing import Final
 
 from ottla.model.limits import KIB, MIB
-from ottla.runtime.cache import Cache, Key, Value
+from ottla.runtime.cache import Cache
 from ottla.schemas.model import ResolvedSchema
 
 CACHED_SCHEMA_BYTES_MAX: Final = 8 * MIB
@@ -13,7 +14,7 @@ CACHED_SCHEMA_BYTES_MIN: Final = 8 * KIB
 """Bound the texts of the schemas in a cache, and so their number: 1,024."""
 
 
-class SchemaCache(Cache[Key, Value]):
+class SchemaCache[Key: Hashable, Value](Cache[Key, Value]):
     """Holds schemas, or values that are as large as their schemas."""
 
     def __init__(self) -> None:

@@ -12,7 +12,7 @@ import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -35,9 +35,9 @@ from ottla.schemas.parsing import requiring_libraries
 _PARSED_SCHEMAS_MAX: Final = 4
 """A new schema is parsed once for its identity and all of its comparisons."""
 
-_Parsed: TypeAlias = Any
+type _Parsed = Any
 """An ``AvroSchema``, ``ProtobufSchema`` or ``JsonSchema``."""
-_Compare: TypeAlias = Callable[[_Parsed, _Parsed, Direction], Iterator[Incompatibility]]
+type _Compare = Callable[[_Parsed, _Parsed, Direction], Iterator[Incompatibility]]
 
 
 def identify(schema: ResolvedSchema, *, normalize: bool = False) -> Identity:

@@ -91,7 +91,7 @@ def _unescaped(escapes: re.Match[str]) -> str:
 def _is_json(text: str) -> bool:
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

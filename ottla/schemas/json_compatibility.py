@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from itertools import chain, islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -46,8 +46,8 @@ COMPARISON_STEPS_MAX: Final = 300_000
 TAG_DEPTH_MAX: Final = 3
 """The levels of required properties in which a tag may tell two branches apart."""
 
-_Problems: TypeAlias = tuple[Incompatibility, ...]
-_Found: TypeAlias = Iterator[Incompatibility]
+type _Problems = tuple[Incompatibility, ...]
+type _Found = Iterator[Incompatibility]
 
 _KEYWORDS: Final = {
     "integer": ("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"),

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from itertools import product
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from urllib.parse import urldefrag, urljoin
 
 from jsonschema.protocols import Validator
@@ -33,7 +33,7 @@ from ottla.schemas.json_validity import (
 )
 from ottla.schemas.model import ResolvedSchema
 
-_Resolver: TypeAlias = Any  # The library does not export its class.
+type _Resolver = Any  # The library does not export its class.
 
 _DRAFT_NAME: Final = re.compile(r"draft-0\d|2019-09|2020-12")
 _NEWER_KEYWORD: Final = re.compile(
@@ -226,7 +226,7 @@ class _Graph:
     def _target(self, reference: Json, resolver: _Resolver, draft: str) -> Node:
         try:
             resolved = resolver.lookup(reference)
-        except (Unresolvable, AttributeError, TypeError, ValueError):
+        except Unresolvable, AttributeError, TypeError, ValueError:
             raise InvalidSchemaError(
                 f"the $ref {quoted(reference)} cannot be resolved; define its target in this "
                 "schema, or register it under a subject and add a reference with this name. "

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Hashable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError, abbreviated
 
-Json: TypeAlias = Any
+type Json = Any
 
 JSON_DEPTH_MAX: Final = 100
 """The nesting of objects and arrays in a schema. The libraries recurse for each level."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import cached_property, reduce, wraps
 from itertools import islice
 from operator import or_
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from jsonschema import Draft202012Validator, ValidationError, validators
@@ -21,8 +21,7 @@ from jsonschema import Draft202012Validator, ValidationError, validators
 from ottla.schemas.json_schema import ANYTHING, NOTHING, Node
 from ottla.schemas.json_text import Json, value_key
 
-T = TypeVar("T")
-Choice: TypeAlias = tuple[Node, str]
+type Choice = tuple[Node, str]
 """An ``anyOf`` or ``oneOf``: its node and its keyword."""
 
 TYPES: Final = ("null", "boolean", "integer", "number", "string", "array", "object")
@@ -31,7 +30,7 @@ _WITH_ALL_OF: Final = ("allOf", "unevaluatedProperties", "unevaluatedItems")
 _TYPE_OF: Final = dict(zip((type(None), bool, int, float, str, list, dict), TYPES, strict=True))
 
 
-def per_node(compute: Callable[..., T]) -> Callable[..., T]:
+def per_node[T](compute: Callable[..., T]) -> Callable[..., T]:
     """Keep a function's results in the node that is its first argument."""
 
     @wraps(compute)

@@ -9,14 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct
 
 from ottla.model.limits import KIB, MIB
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-
-T = TypeVar("T")
 
 SCHEMA_BYTES_MAX: Final = 512 * KIB
 """The size of one schema's text. With its references, it must fit into one metadata entry."""
@@ -60,7 +58,7 @@ class CompatibilityLevel(StrEnum):
         """Whether earlier schemas must read data that is written with the new one."""
         return self.startswith(("FORWARD", "FULL"))
 
-    def versions_to_check(self, versions: Sequence[T]) -> Sequence[T]:
+    def versions_to_check[T](self, versions: Sequence[T]) -> Sequence[T]:
         """Select from a subject's versions, oldest first, those that a new one must match."""
         if self is CompatibilityLevel.NONE:
             return ()

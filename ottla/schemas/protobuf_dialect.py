@@ -11,7 +11,7 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
-from typing import Final, TypeAlias
+from typing import Final
 
 from google.protobuf import descriptor_pb2
 
@@ -26,7 +26,7 @@ _BUILT_IN_OPTIONS: Final = {"default", "json_name"}.union(
         if name.endswith("Options")
     )
 )
-_Lexemes: TypeAlias = list[re.Match[str]]
+type _Lexemes = list[re.Match[str]]
 
 
 def respellings(text: str) -> Iterator[tuple[str, list[str]]]:

@@ -9,7 +9,7 @@ a descriptor is printed that way, with an empty placeholder wherever an implied 
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from google.protobuf.descriptor_pb2 import (
     DescriptorProto,
@@ -19,7 +19,7 @@ from google.protobuf.descriptor_pb2 import (
 
 PLACEHOLDER_SUFFIX: Final = "_Placeholder"
 
-_Messages: TypeAlias = Any
+type _Messages = Any
 """The repeated field with the messages of a file or message."""
 
 

@@ -223,7 +223,7 @@ def _decoded(text: str) -> FileDescriptorProto | str:
         return text
     try:
         return FileDescriptorProto.FromString(data)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise InvalidSchemaError(
             "the schema is not valid Protobuf; send the text of a .proto file, or a "
             "FileDescriptorProto in base64"

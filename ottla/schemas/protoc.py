@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
 from importlib import import_module
 from pathlib import Path
-from typing import IO, Final, TypeAlias
+from typing import IO, Final
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
 
@@ -40,7 +40,7 @@ _PROGRAM: Final = "import sys; from grpc_tools import protoc; sys.exit(protoc.ma
 _STANDARD_ERROR: Final = 2
 _STANDARD_ERROR_LOCK: Final = threading.Lock()
 
-Runner: TypeAlias = Callable[[Sequence[str], Sequence[int], int], int]
+type Runner = Callable[[Sequence[str], Sequence[int], int], int]
 """Runs the compiler with arguments, open files and a file for errors; returns its exit status."""
 
 

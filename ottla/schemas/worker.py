@@ -12,7 +12,7 @@ import signal
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -25,9 +25,6 @@ from ottla.schemas.errors import (
     SchemaLibraryMissingError,
     SchemaLimitError,
 )
-
-T = TypeVar("T")
-
 
 _RECURSION_LIMIT: Final = 4_000
 """Enough for the deepest permitted text, and for chains of a few hundred types."""
@@ -43,7 +40,7 @@ _ERRORS: Final[dict[str, type[OttlaError]]] = {
 }
 
 
-class Response(Struct, Generic[T]):
+class Response[T](Struct):
     """The result of a request, or the name and the message of its error."""
 
     result: T | None = None

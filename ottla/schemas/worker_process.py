@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import signal
 import sys
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 
 import msgspec
 
@@ -21,8 +21,6 @@ from ottla.model.limits import MIB
 from ottla.runtime.child_process import ChildProcess
 from ottla.schemas.errors import SchemaCheckerUnavailableError, SchemaLimitError
 from ottla.schemas.worker import Response
-
-T = TypeVar("T")
 
 WORKER_CPU_TIME_MAX_MS: Final = 10_000
 """Processor time for one request, such as parsing a schema or comparing it with one version."""
@@ -84,7 +82,7 @@ class WorkerProcess:
         self._cancel_idle_timer()
         await self._kill()
 
-    async def call(self, request: msgspec.Struct, result: type[T]) -> T:
+    async def call[T](self, request: msgspec.Struct, result: type[T]) -> T:
         """Return the result of a request; raises the errors of :mod:`ottla.schemas.errors`."""
         if self._requests >= self._requests_max:
             raise SchemaCheckerUnavailableError(

@@ -11,7 +11,7 @@ import ssl
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import grpc
 
@@ -28,16 +28,15 @@ if TYPE_CHECKING:
     from ottla.security.chains import Authorities
     from ottla.security.vouched_connections import VouchedConnections
 
-T = TypeVar("T")
 
-Current = Callable[[], T]
+type Current[T] = Callable[[], T]
 """A function that returns the newest value."""
 
 HANDSHAKE_START_S: Final = 0.1
 """How long a renewal waits for gRPC's threads to start their handshakes; they need microseconds."""
 
 
-class _Use(Generic[T]):
+class _Use[T]:
     def __init__(self, make: Callable[[], T]) -> None:
         self.make = make
         self.made = make()
@@ -82,7 +81,7 @@ class CertificateFiles:
 
             self.connections = VouchedConnections(self.use(self._read_authorities))
 
-    def use(self, make: Callable[[], T]) -> Current[T]:
+    def use[T](self, make: Callable[[], T]) -> Current[T]:
         """Make something of the files, and return what gives the newest.
 
         Raises :exc:`InvalidConfigError` if they cannot be used. Waits for the disk.

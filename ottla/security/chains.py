@@ -113,14 +113,14 @@ def certificates_of(pem: bytes) -> list[x509.Certificate]:
     try:
         with warnings.catch_warnings(action="ignore"):  # about old authorities in a system's bundle
             return x509.load_pem_x509_certificates(pem)
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return []
 
 
 def _may_sign(certificate: x509.Certificate) -> bool:
     try:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
-    except (ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+    except ValueError, x509.ExtensionNotFound, x509.DuplicateExtension:
         return False
 
 
@@ -130,7 +130,7 @@ def _signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
         certificate.verify_directly_issued_by(issuer)
     except InvalidSignature:
         return False
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return _key_kind(issuer) not in _AUTHORITY_KEYS
     return True
 
@@ -138,7 +138,7 @@ def _signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
 def _key_kind(certificate: x509.Certificate) -> str:
     try:
         key = certificate.public_key()
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return "unknown"
     # A key is written in its usual form; RSA-PSS keys and explicit curves have another one.
     usual = key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)

@@ -148,7 +148,7 @@ def keys_in(document: bytes) -> tuple[Key, ...]:
     """Return the usable keys of a key set; raise :exc:`ValueError` if there are none."""
     try:
         members = list(json.loads(document)["keys"])
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise ValueError("the response is not a JSON Web Key Set") from None
     keys = tuple(key for member in members if (key := _key(member)) is not None)
     if not keys:
@@ -165,5 +165,5 @@ def _key(member: object) -> Key | None:
         algorithms = tuple(name for name in possible if member.get("alg") in (None, name))
         public = {name: member[name] for name in _PUBLIC_MEMBERS if name in member}
         return Key(member.get("kid"), algorithms, jwt.PyJWK(public, algorithms[0]).key)
-    except (jwt.PyJWTError, LookupError, TypeError, ValueError):
+    except jwt.PyJWTError, LookupError, TypeError, ValueError:
         return None

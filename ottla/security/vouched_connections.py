@@ -5,10 +5,8 @@ every listener records each client's certificates, with the CAs that were truste
 one of those is gone, the certificates are judged again. A client's connection also ends
 with its certificate. That of a broker does not, so that replication outlasts a late renewal.
 
-A guard without its proof is closed. So at a withdrawal, two kinds of valid connections are closed
-once as well: those on gRPC's own ports that have made no call, because gRPC reveals a certificate
-only with a call; and before Python 3.13, which reveals no chain, those on the other ports whose
-certificate needs an intermediate CA that the broker does not have.
+A guard without its proof is closed. So a withdrawal also closes the valid connections on gRPC's own
+ports that have made no call, because gRPC reveals a certificate only with a call.
 
 Records are kept by the connection's addresses, and are forgotten when no socket has those.
 """
@@ -62,7 +60,7 @@ class VouchedConnections:
         tls, peer = transport.get_extra_info("ssl_object"), transport.get_extra_info("peername")
         own = None if tls is None or peer is None else tls.getpeercert(binary_form=True)
         if own is not None:
-            chain = [own, *getattr(tls, "get_verified_chain", list)()[1:]]
+            chain = [own, *tls.get_verified_chain()[1:]]
             ends = Ends.of(transport.get_extra_info("sockname")[1], peer)
             pem = "".join(map(ssl.DER_cert_to_PEM_cert, chain)).encode()
             self._records[ends] = _Record(pem, trusted)

@@ -18,12 +18,12 @@ import asyncio
 import inspect
 import logging
 from collections import deque
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
-from typing import Any, Final, TypeVar, TypeVarTuple
+from typing import Any, Final
 
 from ottla.runtime.private_names import require_private_names
 from ottla.runtime.scheduler import SLICE_S, Scheduler
@@ -41,9 +41,7 @@ STEP_S: Final = SLICE_S / 8
 
 _LOGGER: Final = logging.getLogger("asyncio")
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
-Work = Generator[Any, None, T] | Coroutine[Any, Any, T]
+type Work[T] = Coroutine[Any, Any, T]
 
 
 require_private_names("Python for the simulation")
@@ -101,7 +99,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def _enter(self) -> tuple[asyncio.AbstractEventLoop | None, asyncio.Task[Any] | None]:
         """Become the running loop; return the loop and the task that this interrupts.
 
-        From Python 3.14 a thread has one current task, not one per loop.
+        A thread has one current task, not one per loop.
         """
         outer = asyncio._get_running_loop()  # noqa: SLF001 -- made for those who implement loops
         task = None if outer is None or outer is self else asyncio.current_task(outer)
@@ -155,7 +153,8 @@ class SimulatedLoop(asyncio.BaseEventLoop):
                 del self._tasks[task := next(iter(self._tasks))]
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # noqa: SLF001
                 with suppress(BaseException):
-                    _close(task.get_coro())
+                    if (work := task.get_coro()) is not None:
+                        _close(work)
             _resume(*outer)
 
     def is_closed(self) -> bool:
@@ -169,7 +168,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def time(self) -> float:
         return self._process.clock.now_s()
 
-    def call_soon(
+    def call_soon[*Ts](
         self,
         callback: Callable[[*Ts], object],
         *args: *Ts,
@@ -183,7 +182,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
 
     call_soon_threadsafe = call_soon
 
-    def call_later(
+    def call_later[*Ts](
         self,
         delay: float,
         callback: Callable[[*Ts], object],
@@ -192,7 +191,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     ) -> asyncio.TimerHandle:
         return self.call_at(self.time() + delay, callback, *args, context=context)
 
-    def call_at(
+    def call_at[*Ts](
         self,
         when: float,
         callback: Callable[[*Ts], object],
@@ -217,7 +216,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def create_future(self) -> asyncio.Future[Any]:
         return asyncio.Future(loop=self)
 
-    def create_task(  # type: ignore[override]  # the typeshed knows a generator more
+    def create_task[T](  # type: ignore[override]  # the typeshed knows a generator more
         self, coro: Work[T], *, name: str | None = None, context: Context | None = None
     ) -> asyncio.Task[T]:
         number = self._process.world.take_number()
@@ -229,7 +228,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def _forget(self, task: asyncio.Task[Any]) -> None:
         self._tasks.pop(task, None)
 
-    def run_in_executor(  # type: ignore[override]
+    def run_in_executor[T](  # type: ignore[override]
         self,
         executor: Executor | None,
         func: Callable[..., T],
@@ -290,7 +289,7 @@ class _Alone(Process):
         self.loop.turn(action)
 
 
-def run_in_virtual_time(scenario: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time[T](scenario: Coroutine[Any, Any, T]) -> T:
     """Run ``scenario``, which uses no threads, on a loop that starts at time 0."""
     process = _Alone()
     tasks: list[asyncio.Task[T]] = []

@@ -12,12 +12,10 @@ A truncated file is detected by its line count and its final newline. Errors are
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 VERSION: Final = 0
 _HEADER_LINES: Final = 2
-
-T = TypeVar("T")
 
 
 def encode_lines(entries: Iterable[str]) -> bytes:
@@ -26,7 +24,7 @@ def encode_lines(entries: Iterable[str]) -> bytes:
     return "\n".join([str(VERSION), str(len(lines)), *lines, ""]).encode()
 
 
-def decode_lines(content: bytes, as_entry: Callable[[Sequence[str]], T]) -> list[T]:
+def decode_lines[T](content: bytes, as_entry: Callable[[Sequence[str]], T]) -> list[T]:
     """Read every entry; ``as_entry`` gets a line's words and raises :exc:`ValueError` at bad ones.
 
     An empty file has no entries: Kafka creates files so before it first writes them.

@@ -20,7 +20,7 @@ def uuid_from_text(text: str) -> UUID:
     """Read a UUID; :exc:`ValueError` if ``text`` is not one."""
     try:
         content = base64.b64decode(text + _PADDING, altchars=b"-_", validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         content = b""
     if len(content) != _UUID_BYTES:
         raise ValueError(f"{text[:40]!r} is not a UUID of 22 base64 characters")

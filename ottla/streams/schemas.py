@@ -14,7 +14,7 @@ import syslog
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
 from functools import cached_property, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from confluent_kafka import KafkaException
@@ -47,8 +47,6 @@ from ottla.schemas.codec.framing import frame_of, looks_like_json
 from ottla.schemas.codec.json_values import check_untyped, encode
 from ottla.schemas.codec.reviewing import review_json
 from ottla.schemas.codec.second_attempt import write_again
-
-T = TypeVar("T")
 
 TIMEOUT_MS: Final = 60_000
 """How long a record waits for the registry. Then the application stops, and resumes there."""
@@ -231,7 +229,7 @@ def _advertised_urls(kafka: Mapping[str, Any]) -> list[str]:
     return [url for url in urls if url.startswith(f"{scheme}:")] or urls
 
 
-def _call(work: Coroutine[Any, Any, T]) -> T:
+def _call[T](work: Coroutine[Any, Any, T]) -> T:
     thread = LoopThread.acquire()
     try:
         return thread.call(work)

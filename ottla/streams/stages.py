@@ -13,7 +13,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 from quixstreams.context import copy_context, message_context, set_message_context
@@ -34,8 +34,6 @@ OWN_STATE: Final[dict[str, Any]] = {"prefix": b"", "cf_name": "ottla"}
 """The place in a store for values that belong to no key."""
 
 _origin: Final[ContextVar[str]] = ContextVar("origin", default="")
-
-MemoryT = TypeVar("MemoryT")
 
 
 def origin() -> str:
@@ -59,7 +57,7 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-class Stage(StreamFunction, Generic[MemoryT]):
+class Stage[MemoryT](StreamFunction):
     """A step of a stream with a store. Its memory of a partition can be rebuilt from the store."""
 
     expand = True

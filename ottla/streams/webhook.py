@@ -90,5 +90,5 @@ def _seconds(retry_after: str) -> float:
             return float(retry_after)
         date = parsedate_tz(retry_after)
         return 0.0 if date is None else max(0.0, mktime_tz(date) - time.time())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0

@@ -52,7 +52,7 @@ def raw_tables(content: bytes) -> Iterator[pa.Table]:
         try:
             data, batches, starts, position = _walk(content, position)
             table = _columns(data, batches, starts) if starts else None
-        except (IndexError, OverflowError, struct.error):
+        except IndexError, OverflowError, struct.error:
             raise InvalidRecordError("a record is incomplete") from None
         if table is not None:
             yield table

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.raw_fetch import fetch_raw
@@ -47,8 +47,6 @@ from ottla.schemas.codec.framing import SchemaId
 from ottla.schemas.model import ResolvedSchema
 from ottla.tables.errors import TableError
 from ottla.v1 import log_pb2
-
-T = TypeVar("T")
 
 FETCH_WAIT_MS: Final = 500
 """How long a broker may wait for archived records before it responds without them."""
@@ -88,7 +86,9 @@ class Cluster(BlockingClient):
         with self._submitting:
             super().stop()
 
-    def submit(self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> Future[T]:
+    def submit[T](
+        self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any
+    ) -> Future[T]:
         """Start a call."""
 
         async def call() -> T:
@@ -107,7 +107,7 @@ class Cluster(BlockingClient):
             self.start()
             return asyncio.run_coroutine_threadsafe(call(), self._loop)
 
-    def run(self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> T:
+    def run[T](self, function: Callable[..., Coroutine[Any, Any, T]], *arguments: Any) -> T:
         """Return the result of a call."""
         return self.submit(function, *arguments).result()
 
@@ -224,7 +224,7 @@ class Log:
             "read; start at a later time or offset, and raise the topic's retention"
         )
 
-    async def _at_leader(
+    async def _at_leader[T](
         self, offset: int, call: Callable[[PartitionLeader], Coroutine[Any, Any, T]]
     ) -> T:
         session = self._cluster.session

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection
 from decimal import Decimal
 from functools import lru_cache, partial, reduce
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 import pyarrow as pa
@@ -20,7 +20,7 @@ from pyarrow import types
 from ottla.schemas.codec.base import SchemaMismatchError, json_number, unexpected
 from ottla.schemas.codec.schema_types import BRANCH_KEY, Branch
 
-Fit: TypeAlias = Callable[[Any], Any]
+type Fit = Callable[[Any], Any]
 
 JSON: Final = pa.json_()
 NULL: Final = pa.null()
@@ -273,7 +273,7 @@ def _converted(kind: pa.DataType, value: object) -> object:
             type(value) is not Decimal or types.is_decimal(kind)
         ):
             return pa.scalar(value, kind)
-    except (pa.ArrowException, OverflowError, TypeError):
+    except pa.ArrowException, OverflowError, TypeError:
         pass
     return _fail(kind, value)
 

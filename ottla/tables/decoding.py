@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache, partial, reduce
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import numpy as np
 import pyarrow as pa
@@ -51,7 +51,7 @@ from ottla.tables.formats import (
 )
 from ottla.tables.natural_types import Groups, NaturalTypes, Records
 
-OnError: TypeAlias = Literal["fail", "keep", "skip"]
+type OnError = Literal["fail", "keep", "skip"]
 
 ONE_BY_ONE_MAX: Final = 128
 """Values that are decoded one by one instead of being halved again."""
@@ -83,7 +83,7 @@ _FIELD_NAMES: Final = {f"{VALUE}.{name}": name for name in RECORD_TYPES}
 """The columns of fields that are named like a column of the record."""
 
 
-_Group: TypeAlias = tuple[Any, Any, pa.Array]
+type _Group = tuple[Any, Any, pa.Array]
 """A format, the numbers of its rows, and their bodies."""
 
 
@@ -505,7 +505,7 @@ class Decoder:
         keys = _array(raw[KEY])
         if not pc.any(pc.starts_with(keys, b"\0")).as_py() and not _has_id_headers(raw, "key"):
             return keys
-        return pa.array(map(self._key, keys.to_pylist(), _headers(raw)), keys.type)
+        return pa.array(map(self._key, keys.to_pylist(), _headers(raw), strict=False), keys.type)
 
     def _key(self, key: bytes | None, headers: Headers) -> bytes | None:
         if (frame := frame_of(key, headers, "key")) and (codec := self._key_codec(frame.schema_id)):

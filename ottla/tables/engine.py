@@ -17,7 +17,7 @@ _CONFIG: Final[dict[str, Any]] = {
 }
 
 
-def connect(**settings: object) -> Any:
+def connect(**settings: str | int) -> Any:
     """Return a connection to a new database in memory."""
     database = duckdb.connect(config=_CONFIG | settings)
     database.execute("set TimeZone = 'UTC'; set enable_progress_bar = false")

@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta
 from decimal import Decimal
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
@@ -34,8 +34,7 @@ from ottla.schemas.codec.schema_types import (
 from ottla.schemas.codec.shapes import Convert, unchanged
 from ottla.tables.column_types import DEPTH_MAX, JSON, NULL, array_of, fitter
 
-T = TypeVar("T")
-Native: TypeAlias = Callable[[pa.Array], pa.Array]
+type Native = Callable[[pa.Array], pa.Array]
 
 TYPES_MAX: Final = 10_000
 """Named types can repeat each other exponentially. Beyond this many, a record becomes JSON text."""
@@ -108,7 +107,7 @@ def required(kind: Type) -> Type:
     return others[0] if len(others) == 1 else kind
 
 
-def _like(kind: T, others: Sequence[Type]) -> list[T]:
+def _like[T](kind: T, others: Sequence[Type]) -> list[T]:
     return [each for each in others if isinstance(each, type(kind))]
 
 

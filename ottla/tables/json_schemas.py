@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import pyarrow as pa
 from referencing.exceptions import Unresolvable
@@ -23,7 +23,7 @@ from ottla.tables.evolution import TYPES_MAX
 from ottla.tables.formats import Json
 from ottla.tables.leaves import Path
 
-_Part: TypeAlias = tuple[Any, Any, tuple[int, ...]]
+type _Part = tuple[Any, Any, tuple[int, ...]]
 """A schema, the resolver of its references, and the ids of the schemas that led to it."""
 
 _SCALARS: Final = {

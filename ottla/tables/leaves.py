@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
 from pyarrow import types
 
-Path: TypeAlias = tuple[str, ...]
+type Path = tuple[str, ...]
 """The names of the fields that lead to a scalar. Lists and maps add nothing to it."""
 
-_Change: TypeAlias = Callable[[Path, pa.Array, Any], pa.Array]
+type _Change = Callable[[Path, pa.Array, Any], pa.Array]
 
 
 def leaves_of(kind: pa.DataType, path: Path = ()) -> Iterator[tuple[Path, pa.DataType]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 from msgspec import Struct
@@ -63,7 +63,7 @@ class Scalar(Struct, frozen=True):
         return any(each.kind == JSON for each in self.fields)
 
 
-Origin: TypeAlias = "Scalar | dict[str, Origin] | list[Origin]"
+type Origin = "Scalar | dict[str, Origin] | list[Origin]"
 """A struct has the origin of each field, and a list or a map the one origin of its items."""
 
 NOTHING: Final = Scalar()

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
@@ -30,7 +30,7 @@ from ottla.tables.latest import has_captured_key
 from ottla.tables.leaves import Path, leaves_of, with_leaf_types, with_leaves
 from ottla.tables.text_types import UNQUOTED, TextType
 
-Groups: TypeAlias = list[tuple[Format, Any]]
+type Groups = list[tuple[Format, Any]]
 """Formats, each with the numbers of its rows."""
 
 TEXTS: Final = (pa.string(), JSON)

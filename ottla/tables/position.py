@@ -46,7 +46,7 @@ def position_in(text: str, topic: str, topic_id: bytes, partitions: int) -> Posi
     """Return a position with a mark per partition. One that is new must be read from offset 0."""
     try:
         position = msgspec.json.decode(text, type=Position)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise TableError(
             f"after is {text!r:.80}, which is not a position; use tables.position_of(table), or "
             "the position of a scan"

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from tempfile import TemporaryDirectory
-from typing import Any, Final, TypeVar, Unpack
+from typing import Any, Final, Unpack
 
 import duckdb
 import pyarrow as pa
@@ -31,8 +31,6 @@ from ottla.tables.results import distinct_names, with_json
 from ottla.tables.statements import statement_of
 from ottla.tables.syntax import Syntax
 from ottla.tables.topic import RestartError, Selection, Topic, check_types, restart_for, restarting
-
-T = TypeVar("T")
 
 RESULT_BATCH_ROWS: Final = 20_000
 
@@ -80,7 +78,7 @@ def sql(
     return table.replace_schema_metadata(table.schema.metadata | {SKIPPED: str(skipped)})
 
 
-def run_query(
+def run_query[T](
     cluster: Cluster,
     query: str,
     selection: Selection,
@@ -134,7 +132,7 @@ class _Execution:
         self._planner, self._explain = planner, explain
         self._first_failure: TableError | None = None
 
-    def attempt(
+    def attempt[T](
         self,
         consume: Callable[[pa.Schema, Iterator[pa.RecordBatch]], T],
         selection: Selection,
@@ -147,7 +145,14 @@ class _Execution:
         relation = call(lambda: self._database.sql(planner.text, params=planner.parameters))
         kinds, reader = relation.types, call(relation.to_arrow_reader, RESULT_BATCH_ROWS)
         names = distinct_names(reader.schema.names) if selection.typed else reader.schema.names
-        schema = pa.schema(map(pa.Field.with_name, map(with_json, reader.schema, kinds), names))
+        schema = pa.schema(
+            map(
+                pa.Field.with_name,
+                map(with_json, reader.schema, kinds, strict=False),
+                names,
+                strict=False,
+            )
+        )
         schema = schema.with_metadata(selection.metadata if planner.topics else {})
         try:
             return consume(schema, self._batches(reader, schema))

@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, Self, TypeAlias, Unpack
+from typing import Any, Final, Self, Unpack
 
 import pyarrow as pa
 
@@ -23,7 +23,7 @@ from ottla.tables.decoding import OnError
 from ottla.tables.errors import TableError
 from ottla.tables.topic import RestartError, Selection, Topic, check_types, restarting
 
-Time: TypeAlias = str | int | datetime | timedelta
+type Time = str | int | datetime | timedelta
 
 TABLE_BYTES_MAX: Final = 2_048 * MIB
 """The default limit of a table in memory. Converting it to pandas takes as much again."""

@@ -38,7 +38,7 @@ def with_json(field: pa.Field, source: Any) -> pa.Field:
         return field
     inner = [each for _, each in source.children]
     if types.is_struct(kind):
-        kind = pa.struct(map(with_json, kind, inner))
+        kind = pa.struct(map(with_json, kind, inner, strict=False))
     elif types.is_map(kind):
         kind = pa.map_(kind.key_field, with_json(kind.item_field, inner[1]))
     elif types.is_list(kind) or types.is_fixed_size_list(kind):

@@ -41,7 +41,7 @@ class Rewriter:
             before, node = self._syntax.query(query), self._syntax.query(query)
             self._query(node, Scope())
             query = query if node == before else self._syntax.text(node)
-        except (RecursionError, SerializationException):
+        except RecursionError, SerializationException:
             self.expressions.needs_all_fields = True
             self.rules.convert_whole([c.origin for some in self._topics.values() for c in some])
         self.rules.convert_whole(self._passed if self.expressions.has_unknown_name else [])

@@ -148,7 +148,7 @@ def _column(batch: Any, path: str) -> Any:
     first, *fields = [path] if path in names else path.split(".")
     try:
         return plain(pc.struct_field(batch[first], fields) if fields else batch[first])
-    except (KeyError, pa.ArrowException):
+    except KeyError, pa.ArrowException:
         raise UnwritableValueError(
             f"there is no column {path!r}; the columns are {named(names)}"
         ) from None

@@ -8,11 +8,11 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any, ClassVar, NamedTuple, TypeAlias
+from typing import Any, ClassVar, NamedTuple
 
 import duckdb
 
-Node: TypeAlias = dict[str, Any]
+type Node = dict[str, Any]
 
 
 class Overload(NamedTuple):
@@ -93,7 +93,7 @@ class Syntax:
             pattern = pattern | {
                 "literal": {"kind": "STRING", "text": f"(?i){pattern['literal']['text']}"}
             }
-        query = self.query("select columns('')") | {"from_table": self.table_of(names)}
+        query: Node = self.query("select columns('')") | {"from_table": self.table_of(names)}
         query["select_list"][0]["expr"] = pattern
         return list(self._describe(query)) or names
 

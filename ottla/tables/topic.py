@@ -15,7 +15,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
-from typing import Final, TypeVar
+from typing import Final
 
 import numpy as np
 import pyarrow as pa
@@ -50,8 +50,6 @@ from ottla.tables.leaves import Path, leaves_of
 from ottla.tables.natural_types import NaturalTypes
 from ottla.tables.position import Mark, Position, position_in
 from ottla.tables.text_types import type_name
-
-T = TypeVar("T")
 
 FETCH_BYTES: Final = 4 * MIB
 
@@ -111,7 +109,7 @@ def restart_for(reason: str) -> RestartError:
     return RestartError(TableError(f"{reason}; {remedy}"))
 
 
-def restarting(attempt: Callable[[], T]) -> T:
+def restarting[T](attempt: Callable[[], T]) -> T:
     """Repeat an attempt until the columns hold all of its records."""
     for _ in range(RESTARTS_MAX):
         with suppress(RestartError):

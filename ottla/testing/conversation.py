@@ -274,6 +274,6 @@ def _acks(view: memoryview, version: int, name_bytes: int) -> int | None:
             (length,) = _SHORT.unpack_from(view, position)
             position += _SHORT.size + max(length, 0)
         (acks,) = _SHORT.unpack_from(view, position)
-    except (IndexError, StructError, OttlaError):
+    except IndexError, StructError, OttlaError:
         return None
     return int(acks)

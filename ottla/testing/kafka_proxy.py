@@ -179,7 +179,7 @@ class _Connection:
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await loop.create_connection(lambda: self.broker, host, port)
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             self.client.abort()
 
     def _connected(self) -> None:

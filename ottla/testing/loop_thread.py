@@ -6,12 +6,10 @@ import asyncio
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 CALL_TIMEOUT_S: Final = 30.0
 """Nothing that is called here takes a second."""
-
-T = TypeVar("T")
 
 
 class LoopThread:
@@ -30,12 +28,12 @@ class LoopThread:
         )
         self._thread.start()
 
-    def wait_for(self, work: Coroutine[Any, Any, T]) -> T:
+    def wait_for[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run ``work`` there, and return what it returns when it has."""
         assert self._loop is not None, "not started"
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(CALL_TIMEOUT_S)
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Call ``function`` there, between two events, and return what it returns."""
 
         async def work() -> T:
@@ -43,7 +41,7 @@ class LoopThread:
 
         return self.wait_for(work())
 
-    def run(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def run[T](self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run what ``function`` makes, so that nothing is made that is never run."""
         return self.wait_for(function())
 

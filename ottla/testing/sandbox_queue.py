@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from typing import Any, Final, TypeVar, Unpack
+from typing import Any, Final, Unpack
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter
@@ -16,8 +16,6 @@ from ottla.client.serialization import GivenHeaders
 from ottla.client.settings import WorkerOptions
 from ottla.client.worker.handler import JobFunction
 from ottla.client.worker.worker import Worker
-
-T = TypeVar("T")
 
 CONFIGS: Final = {"share.delivery.count.limit": "3", "share.retry.backoff.ms": "0"}
 
@@ -112,7 +110,7 @@ class OttlaQueue:
             await admin.dead_letters(self.name, limit=LETTERS_MAX) if queue.dead_letter_ids else []
         )
 
-    def _with_admin(self, work: Callable[[Admin], Awaitable[T]]) -> T:
+    def _with_admin[T](self, work: Callable[[Admin], Awaitable[T]]) -> T:
         async def connected() -> T:
             async with Admin(self._direct_grpc, profile="") as admin:
                 return await work(admin)
@@ -120,7 +118,7 @@ class OttlaQueue:
         return _call(connected)
 
 
-def _call(work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+def _call[T](work: Callable[[], Coroutine[Any, Any, T]]) -> T:
     thread = LoopThread.acquire()
     try:
         return thread.call(work())

@@ -16,7 +16,7 @@ from __future__ import annotations
 from functools import cache
 from importlib import import_module
 from struct import error as StructError  # noqa: N812 -- it is an exception
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from ottla.wire.malformed import MalformedError
@@ -29,7 +29,6 @@ from ottla.wire.writer import Writer, compile_writer
 WIRE_ELEMENTS_READ_MAX: Final = 10_000_000
 """Array elements in one Kafka message that tests and tools read from a trusted broker."""
 
-M = TypeVar("M", bound=Message)
 
 _READERS: Final[dict[tuple[type[Message], int], Reader]] = {}
 _WRITERS: Final[dict[tuple[type[Message], int], Writer]] = {}
@@ -64,7 +63,7 @@ def read_response(api_key: int, version: int, frame: memoryview, offset: int) ->
     return _read_all(reader, frame, offset, WIRE_ELEMENTS_READ_MAX)
 
 
-def read_message(
+def read_message[M: Message](
     kind: type[M], version: int, content: Buffer, *, elements_max: int = WIRE_REQUEST_ELEMENTS_MAX
 ) -> M:
     """Return the message of ``kind`` that ``content`` begins with; more may stand behind it.

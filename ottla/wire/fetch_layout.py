@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import takewhile
 from struct import Struct
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 from uuid import UUID
 
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
@@ -44,7 +44,7 @@ _ONE_BYTE_MAX: Final = 0x7F
 _WITHOUT_SESSION: Final = (_INT32.pack(0) + _INT32.pack(-1), _INT32.pack(-1) * 2)
 """The session id and epoch; clients differ in the id."""
 
-Run: TypeAlias = tuple[bytes, bytes]
+type Run = tuple[bytes, bytes]
 """The key and the rows of an element of a request's topics. A topic may have several."""
 
 

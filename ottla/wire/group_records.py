@@ -14,15 +14,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from struct import Struct
-from typing import ClassVar, Final, TypeVar
+from typing import ClassVar, Final
 from uuid import UUID
 
 from ottla.wire.codec import read_message, write_message
 from ottla.wire.malformed import MalformedError
 from ottla.wire.plan import is_within
 from ottla.wire.schema import NO_UUID, Buffer, Field, Message
-
-V = TypeVar("V", bound="RecordValue")
 
 _PREFIX: Final = Struct(">h")
 
@@ -482,7 +480,7 @@ def read_record_key(content: Buffer) -> RecordKey | None:
     return read_message(kind, _FIRST_VERSION, memoryview(content)[_PREFIX.size :])
 
 
-def read_record_value(kind: type[V], content: Buffer) -> V:
+def read_record_value[V: "RecordValue"](kind: type[V], content: Buffer) -> V:
     """Return a value that belongs to a key; :data:`VALUE_CLASSES` has its class.
 
     Raises:

@@ -74,7 +74,7 @@ class ProduceLayout:
                 prefix_end = _classic_prefix_end(body)
                 (size,) = _INT32.unpack_from(body, prefix_end)
                 start = prefix_end + _INT32.size
-        except (IndexError, StructError, MalformedError):
+        except IndexError, StructError, MalformedError:
             return None
         end = start + size
         if not start < end <= len(body) or body[end:] != self._request_tail:

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import lru_cache
 from struct import unpack_from
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 from ottla.wire.malformed import bad_count, bad_flag, bad_length, bad_null, too_many
@@ -26,7 +26,7 @@ from ottla.wire.schema import GeneratedMessage, Message
 from ottla.wire.source import Source
 from ottla.wire.varint import read_uvarint, skip_tags
 
-Reader: TypeAlias = Callable[[memoryview, int, int, int], tuple[Message, int]]
+type Reader = Callable[[memoryview, int, int, int], tuple[Message, int]]
 
 STRING_BYTES_MAX: Final = 32_767
 """The protocol's own bound, also where a varint could say more."""

@@ -13,12 +13,12 @@ The generated classes are Structs of msgspec, which are created in C, unlike a c
 
 from __future__ import annotations
 
-from typing import ClassVar, Final, NamedTuple, TypeAlias
+from typing import ClassVar, Final, NamedTuple
 from uuid import UUID
 
 from msgspec import Struct
 
-Buffer: TypeAlias = bytes | bytearray | memoryview
+type Buffer = bytes | bytearray | memoryview
 
 NO_UUID: Final = UUID(int=0)
 """No id, on the wire sixteen zeroes."""

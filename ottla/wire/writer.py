@@ -14,14 +14,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import cache
 from struct import Struct, pack
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from ottla.wire.plan import FORMATS, Step, make_plan
 from ottla.wire.schema import NO_UUID, Buffer, Message
 from ottla.wire.source import Source
 from ottla.wire.varint import put_tags
 
-Writer: TypeAlias = Callable[[Message, bytearray, list[Buffer]], bytearray]
+type Writer = Callable[[Message, bytearray, list[Buffer]], bytearray]
 
 BY_REFERENCE_BYTES_MIN: Final = 2_048
 """Below it, copying costs less than one more buffer in a list that a socket is given."""
@@ -30,10 +30,8 @@ _SHORT_ARRAY_END: Final = 32
 _ENDING_FIELDS_MIN: Final = 2
 _MINUS_ONE: Final = b"\xff\xff\xff\xff"
 
-M = TypeVar("M")
 
-
-class ConstantList(list[M]):
+class ConstantList[M](list[M]):
     """Structures without records that many responses share; encoded once per version."""
 
     __slots__ = ("encoded",)

@@ -86,7 +86,6 @@ NIGHTLY: Final = (
     Part("workflows", 1, "make workflows"),
     Part("site", 2, "make site"),
     Part("slow", 40, "make slow"),
-    Part("package-3.14", 8, "make package ON=3.14"),
     Part("package-3.14.4", 8, "make package ON=3.14.4"),
     Part("package-3.15", 8, "make package ON=3.15"),
     Part("containers", 10, "make containers"),

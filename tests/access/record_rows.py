@@ -91,7 +91,7 @@ async def kafka(broker, key, version, /, **values):
         try:
             request = filled(request_class(key), version, VALUES | values)
             return await exchange(client, request, version)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             return "disconnected"
 
 
@@ -152,7 +152,7 @@ def kafka_items(key, version, /, **values):
             try:
                 client.writer.write(broker.built(send, frame))
                 return repr(await client.receive_frame())
-            except (asyncio.IncompleteReadError, ConnectionError):
+            except asyncio.IncompleteReadError, ConnectionError:
                 return "disconnected"
 
     return Oversized("partitions", send, "disconnected")
@@ -184,7 +184,7 @@ async def responses(broker, name, request):
             await opened.done_writing()
         while (response := await opened.read()) is not grpc.aio.EOF:
             yield response
-    except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+    except grpc.aio.AioRpcError, asyncio.InvalidStateError:
         yield f"{(await opened.code()).name}: {await opened.details()}"
     finally:
         opened.cancel()

@@ -48,7 +48,7 @@ def settings(provider):
 async def is_disconnected_by_a_request(client):
     try:
         await exchange(client, ALL_TOPICS, 9)
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         return True
     return False
 

@@ -188,7 +188,7 @@ def engine() -> Any | None:
     try:
         client = docker.from_env(timeout=120)
         client.ping()
-    except (docker.errors.DockerException, OSError):
+    except docker.errors.DockerException, OSError:
         return None
     return client
 

@@ -11,7 +11,7 @@ import itertools
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from uuid import UUID, uuid5
 
 from ottla.cluster.api.gate import Gate
@@ -59,8 +59,6 @@ from ottla.runtime.system_clock import SystemClock
 from ottla.v1 import groups_pb2
 from tests.client.fake_admin import described
 from tests.client.fake_transactions import OFFSETS
-
-T = TypeVar("T")
 
 _NAMES = UUID(int=1)
 
@@ -174,7 +172,7 @@ class FakeGroups:
         self._perform(self._shard.request(token, request, self._now_ms()))
         return future
 
-    async def submit(self, request: GroupRequest[T], broker: int) -> T:
+    async def submit[T](self, request: GroupRequest[T], broker: int) -> T:
         if broker != self.coordinator:
             raise NotCoordinatorError(f"broker {broker} coordinates nothing")
         if isinstance(request, ConnectionOpened | ConnectionClosed):
@@ -278,7 +276,7 @@ class _GroupsAtBroker:
         await self.broker.flow.wait()
         return BrokerId(self.groups.coordinator)
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         await self.broker.flow.wait()
         return await self.groups.submit(request, self.broker.id)
 

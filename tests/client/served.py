@@ -6,11 +6,9 @@ import asyncio
 import threading
 from collections.abc import Callable
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 from tests.client.fake_broker import FakeCluster
-
-Result = TypeVar("Result")
 
 
 class ServedCluster:
@@ -35,7 +33,7 @@ class ServedCluster:
         self._loop.call_soon_threadsafe(self._stopping.set)
         self._thread.join()
 
-    def do(self, act: Callable[[FakeCluster], Result]) -> Result:
+    def do[Result](self, act: Callable[[FakeCluster], Result]) -> Result:
         """Call ``act(cluster)`` on the cluster's event loop."""
 
         async def run() -> Result:

@@ -44,7 +44,7 @@ class CompactionsHere:
         self.gave_way: list[bool] = []
         self.stops = 0
 
-    async def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    async def run(self, job: CompactionJob, ask: AskForSpace) -> AsyncGenerator[Report]:
         sent = decode_job(encode_job(job))
         assert sent == job
         self.gave_way.append(sent.gives_way)

@@ -34,11 +34,8 @@ SERIES_MAX = 20
 
 CALLS_PER_PARTITION_MAX = 75
 """For a batch to one more partition, in the same request: 75."""
-CALLS_PER_CLIENT_MAX = 119 if sys.version_info < (3, 12) else 134
-"""For the request of one more client, to the same partition: 110, with those of the test.
-
-Those of asyncio count too, so Python 3.13 has about 14 more.
-"""
+CALLS_PER_CLIENT_MAX = 134
+"""For the request of one more client, to the same partition: 124, with those of the test."""
 
 
 class Producer:

@@ -61,7 +61,7 @@ async def gets_metadata(client):
     client.send(MetadataRequest(topics=[]), 12)
     try:
         await client.receive(ApiKey.METADATA, 12)
-    except (asyncio.IncompleteReadError, ConnectionError):
+    except asyncio.IncompleteReadError, ConnectionError:
         return False
     return True
 

@@ -47,7 +47,7 @@ def first_byte(port: int) -> bytes:
         ):
             # With TLS 1.3 the refusal comes after the client's end of the handshake.
             return client.recv(1)
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return b""
 
 

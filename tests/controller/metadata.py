@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 from uuid import UUID
 
 from ottla.controller import records
@@ -59,8 +58,6 @@ from ottla.model.replacing import replace
 
 CLUSTER_ID = "cluster-of-the-tests"
 CLIENT_ID = 77
-
-Answer = TypeVar("Answer")
 
 
 class Metadata:
@@ -121,7 +118,7 @@ class Metadata:
         for entry in self.entries(decision):
             assert self.append(entry).outcome is AnswerOutcome.APPLIED
 
-    def submit(self, request: TypedRequest[Answer]) -> Answer:
+    def submit[Answer](self, request: TypedRequest[Answer]) -> Answer:
         """Decide, carry out, answer."""
         decision = self.controller.decide(request, 0)
         self.carry_out(decision)

@@ -225,12 +225,12 @@ class Walk:
         )
         try:
             answer = self.world.beat(request)
-        except (UnknownMemberIdError, FencedMemberEpochError):
+        except UnknownMemberIdError, FencedMemberEpochError:
             assert not self._must_be_in(walker), walker.member_id
             if epoch >= 0:
                 self._join(walker)
             return None
-        except (FencedInstanceIdError, UnreleasedInstanceIdError):
+        except FencedInstanceIdError, UnreleasedInstanceIdError:
             assert walker.instance_id is not None
             self.walkers.pop(walker.member_id, None)
             return None

@@ -36,7 +36,7 @@ T = TopicId(UUID(int=int.from_bytes(b"t")))
 SESSION_MS = 20_000
 LOST = OttlaError("the response was lost")
 
-Steps = Generator[GroupRequest[Any] | None, object, None]
+Steps = Generator[GroupRequest[Any] | None, object]
 """Yields its requests, and is sent their answers. ``None``: it does something else for a while."""
 
 

@@ -11,7 +11,7 @@ from collections.abc import (
     Sequence,
 )
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from ottla.cluster.api.admin import DescribedConfig, DescribedQuorum
 from ottla.cluster.api.gate import Gate
@@ -85,8 +85,6 @@ from tests.cluster.no_quotas import NoQuotas
 from tests.kafka.transactions.scripted import ScriptedMarkers, ScriptedTransactions
 
 ACKS_ALL = -1
-
-T = TypeVar("T")
 
 
 class FixedClock:
@@ -429,7 +427,7 @@ class NothingToAdminister:
 class NoController:
     """None is there to ask."""
 
-    async def submit(self, request: TypedRequest[T], *, timeout_ms: int) -> T:
+    async def submit[T](self, request: TypedRequest[T], *, timeout_ms: int) -> T:
         raise NotControllerError(f"{request} waits for {timeout_ms} ms in vain")
 
 
@@ -478,7 +476,7 @@ class NoGroups:
     async def coordinator_of(self, group_id: str) -> BrokerId:
         raise CoordinatorNotAvailableError(f"nobody coordinates {group_id}")
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         raise NotCoordinatorError(f"{request.group_id} is not coordinated here")
 
     async def wait_for_updates(self, group_id: str, member_id: str, *, timeout_ms: int) -> bool:

@@ -70,7 +70,12 @@ async def every_broker_logs(cluster, event, *, times=1):
 
     goals = [count + times for count in counts()]
     yield
-    await until(lambda: all(map(operator.ge, counts(), goals)), event, timeout_s=60, interval_s=0.1)
+    await until(
+        lambda: all(map(operator.ge, counts(), goals, strict=False)),
+        event,
+        timeout_s=60,
+        interval_s=0.1,
+    )
 
 
 async def check_disks(cluster, topics=(PLAIN, *applications.TOPICS)):

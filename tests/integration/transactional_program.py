@@ -78,7 +78,7 @@ class OttlaBank:
                     self.producer.send(topic, value.encode(), key=key.encode(), partition=partition)
                 self.send_offsets()
                 decide()
-        except (ChangedMindError, TransactionAbortableError):
+        except ChangedMindError, TransactionAbortableError:
             return False
         return True
 

@@ -41,7 +41,7 @@ def _same(right, value, kind, may_round):
     right = _parsed(right, kind)
     try:
         value = _parsed(value, kind)
-    except (ValueError, ArithmeticError, TypeError, LookupError):
+    except ValueError, ArithmeticError, TypeError, LookupError:
         return False
     if may_round and None not in (right, value):
         return math.isclose(right, value, rel_tol=1e-11, abs_tol=1e-7)

@@ -195,7 +195,7 @@ class Migration:
             def is_further(topic=topic, ends=ends):
                 assert self.mirror.poll() is None, self.terminal.transcript.read_text()
                 copied = [end for _, end in self.new.ranges(topic)]
-                return len(copied) == len(ends) and all(map(int.__gt__, copied, ends))
+                return len(copied) == len(ends) and all(map(int.__gt__, copied, ends, strict=False))
 
             eventually(is_further, self.terminal.transcript.read_text)
 

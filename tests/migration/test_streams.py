@@ -65,7 +65,7 @@ class Journey:
             def has_purged_uncopied_records():
                 self._count(old, partitions=(0,))  # Streams purges only when it commits.
                 starts = [start for start, _ in old.ranges(repartition)]
-                return all(map(int.__gt__, starts, copied))
+                return all(map(int.__gt__, starts, copied, strict=False))
 
             eventually(has_purged_uncopied_records, "the purge")
             self.terminal.start(on_page("--topic lines"))

@@ -34,7 +34,7 @@ class Baseline:
     def _cached(self, path, items):
         try:
             record = json.loads(self._cache_file(path).read_text())
-        except (FileNotFoundError, json.JSONDecodeError):
+        except FileNotFoundError, json.JSONDecodeError:
             return None
         results = [Result(*result) for result in record["results"]]
         same_tests = [result.test for result in results] == [item.nodeid for item in items]

@@ -168,7 +168,7 @@ def _difference(right, found, is_ordered, same):
         candidates = rest[:1] if is_ordered else rest
         index = next((n for n, each in enumerate(candidates) if same(row, each)), None)
         if index is None:
-            nearest = max(candidates, key=lambda each: sum(map(same, row, each)))
+            nearest = max(candidates, key=lambda each: sum(map(same, row, each, strict=False)))
             wrong = [(x, y) for x, y in zip(row, nearest, strict=False) if not same(x, y)]
             return "{1!r} instead of {0!r}".format(*[*wrong, (row, nearest)][0])
         del rest[index]
@@ -180,7 +180,7 @@ def _same(right, found, inner=None):
     if isinstance(right, dict) and isinstance(found, dict):
         right, found = list(right.items()), list(found.items())
     if isinstance(right, list | tuple) and isinstance(found, list | tuple):
-        return len(right) == len(found) and all(map(inner, right, found))
+        return len(right) == len(found) and all(map(inner, right, found, strict=False))
     if isinstance(right, int | float | Decimal) and isinstance(found, int | float | Decimal):
         are_nan = math.isnan(right) and math.isnan(found)
         return are_nan or math.isclose(right, found, rel_tol=1e-9, abs_tol=1e-9)

@@ -127,9 +127,9 @@ class Source:
         """Return the rows, or ``None`` if DuckDB rejects the query."""
         try:
             return rows_of(self._databases[is_reversed].sql(query).to_arrow_table())
-        except (duckdb.InternalException, duckdb.FatalException):
+        except duckdb.InternalException, duckdb.FatalException:
             self._databases[is_reversed] = self._database(-1 if is_reversed else 1)
-        except (duckdb.Error, pa.ArrowException, OSError, OverflowError, ValueError):
+        except duckdb.Error, pa.ArrowException, OSError, OverflowError, ValueError:
             pass
         return None
 

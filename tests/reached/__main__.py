@@ -1,8 +1,8 @@
 """Line coverage over any checks, including child processes that are killed.
 
 ``start`` makes every process of the checkout's environments record; ``report`` prints the share
-per package and the functions that never ran; ``stop`` ends the recording. The environments need
-Python 3.13 or newer, and the source must not change in between.
+per package and the functions that never ran; ``stop`` ends the recording. The source must not
+change in between.
 
 Run ``.venv/bin/python -m tests.reached start``, then any checks, then the same with ``report``, and
 with ``stop``.
@@ -37,9 +37,6 @@ def environments():
 
 
 def start():
-    for packages in environments():
-        if int(packages.parent.name.removeprefix("python3.")) < 13:
-            sys.exit(f"{packages} is older than Python 3.13; make clean setup PYTHON=python3.14")
     starts, size = {}, 0
     for path in sources():
         starts[str(path)] = size

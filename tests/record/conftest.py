@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import warnings
 
-# On import, kafka-python 3.0 uses a function of the standard library that Python 3.11 deprecates.
+# On import, kafka-python 3.0 uses a function of the standard library that is deprecated.
 with warnings.catch_warnings():
     warnings.simplefilter("ignore", DeprecationWarning)
     importlib.import_module("kafka")

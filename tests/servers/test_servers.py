@@ -40,7 +40,7 @@ def played(request, tmp_path_factory):
                 servers, records = play(
                     cases[start:][:SERVERS_MAX], tmp_path_factory.mktemp(security)
                 )
-            except (AssertionError, OttlaError):  # reported once, instead of by hundreds of tests
+            except AssertionError, OttlaError:  # reported once, instead of by hundreds of tests
                 pytest.exit(traceback.format_exc(), returncode=1)
             results |= {case: (server, records) for case, server in servers.items()}
     return results

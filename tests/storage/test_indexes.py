@@ -66,7 +66,9 @@ def test_search_of_a_large_file_knows_nothing_of_entries_that_were_cut(disk, kep
 
 def test_searches_of_a_full_segment_keep_a_few_kilobytes(disk) -> None:
     entries, count = pairs(disk), 2**30 // 4_096
-    disk.open(entries.path, create=True).append([b"".join(map(PAIR.pack, *[range(count)] * 2))])
+    disk.open(entries.path, create=True).append(
+        [b"".join(map(PAIR.pack, *[range(count)] * 2, strict=False))]
+    )
     assert len(entries) == count
 
     tracemalloc.start()

@@ -130,7 +130,11 @@ def captured(topics, source, headers):
 def as_values(cell, expected):
     """Parse the text that a query returns for a column that it only selects."""
     if isinstance(cell, list):
-        return list(map(as_values, cell, expected)) if len(cell) == len(expected) else cell
+        return (
+            list(map(as_values, cell, expected, strict=False))
+            if len(cell) == len(expected)
+            else cell
+        )
     return expected if cell == as_captured(expected) else cell
 
 

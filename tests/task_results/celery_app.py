@@ -40,7 +40,7 @@ def _run(task, *received, step, prefix=""):
     try:
         _misbehave(task, step)
         _extend(task, step)
-    except (Ignore, Retry):
+    except Ignore, Retry:
         raise
     except Exception as error:
         is_requeued = isinstance(error, Reject) and error.requeue

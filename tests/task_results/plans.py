@@ -57,7 +57,7 @@ class Step(Struct, tag=True):
     end: str = "returns"
     errback: str = ""
     """``task``, or ``inline`` for one that the failing process calls."""
-    inner: "Step | Chain | Group | Chord | None" = None
+    inner: Step | Chain | Group | Chord | None = None
     """What it adds to its chord, or is replaced with."""
     victim: str = ""
     """With faults, its ``process`` or ``worker`` dies in its first run."""
@@ -68,16 +68,16 @@ class Step(Struct, tag=True):
 class Chain(Struct, tag=True):
     """Only its last part is not a step, because Celery moves what follows a chord into the body."""
 
-    parts: "list[Step | Chain | Group | Chord]"
+    parts: list[Step | Chain | Group | Chord]
 
 
 class Group(Struct, tag=True):
-    parts: "list[Step | Chain | Group | Chord]"
+    parts: list[Step | Chain | Group | Chord]
 
 
 class Chord(Struct, tag=True):
     id: str
-    parts: "list[Step | Chain | Group | Chord]"
+    parts: list[Step | Chain | Group | Chord]
     body: Step | Chain | Group
     errback: str
 

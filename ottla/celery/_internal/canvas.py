@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
-Signature: TypeAlias = Mapping[str, Any]
+type Signature = Mapping[str, Any]
 """One of Celery's, or its dictionary."""
 
 

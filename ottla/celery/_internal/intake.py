@@ -341,7 +341,7 @@ class Intake:
             async with asyncio.timeout_at(source.awaited_since_s + _PATIENCE_S):
                 if await self._has_waiting(source):
                     return True
-        except (OttlaError, TimeoutError):
+        except OttlaError, TimeoutError:
             source.stuck_until_s = now_s + _STUCK_S
         source.awaited_since_s = None
         return False

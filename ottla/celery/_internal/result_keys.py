@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from celery import exceptions, states
 from celery.backends.base import KeyValueStoreBackend
@@ -33,8 +33,6 @@ from ottla.client.result_records import Ending, Progress, ResultAddress, ending_
 from ottla.client.results import ResultStore, is_outage, until_stored
 from ottla.model.errors import ConflictError, MessageTooLargeError
 from ottla.model.keys import ABSENT
-
-T = TypeVar("T")
 
 _SHORTENED_CHARACTERS: Final = 100_000
 """Of the text and of the traceback of an exception that is too large to store."""
@@ -80,14 +78,14 @@ class KeyBackend(KeyValueStoreBackend):
         own = setting and self.app.conf.get(setting)
         return (self.expires if own is None else self.prepare_expires(own, float)) or math.inf
 
-    def _insist(self, call: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    def _insist[T](self, call: Callable[..., T], *arguments: Any, **options: Any) -> T:
         """A worker repeats a call until it succeeds. Others get the error, or Celery's retries."""
         bound = partial(call, *arguments, **options)
         if not patience.is_in_worker():
             return bound()
         return despite_soft_limit(partial(until_stored, bound, gives_up=patience.gives_up))
 
-    def _retrying(self, call: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    def _retrying[T](self, call: Callable[..., T], *arguments: Any, **options: Any) -> T:
         """For the calls that Celery does not wrap in its retries itself."""
         retrying = getattr(self, "_ensure_retryable", operator.call)  # new in Celery 5.7
         result: T = retrying(partial(self._insist, call, *arguments, **options))
@@ -216,7 +214,7 @@ def shortened(error: BaseException) -> Exception:
     return result
 
 
-def despite_soft_limit(call: Callable[[], T]) -> T:
+def despite_soft_limit[T](call: Callable[[], T]) -> T:
     """Repeat a call that the soft time limit interrupts, if the task itself has ended in time."""
     try:
         return call()

@@ -78,7 +78,7 @@ class Revocations:
                 found = await job_requests.ask_scheduler(
                     session_of(self._admin), lambda to: to.share_groups.ListScheduled, request
                 )
-        except (OttlaError, TimeoutError):  # such as a sender that may not read the topic
+        except OttlaError, TimeoutError:  # such as a sender that may not read the topic
             return False
         return not found.records
 

@@ -6,7 +6,7 @@ import functools
 import os
 import sys
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -14,8 +14,6 @@ from ottla.cli.connection import Connection, connection_options, has_terminal
 from ottla.cli.options import json_option, yes_option
 from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
 from ottla.model.unmatchable import operation_problem, principal_named, question_problem
-
-R = TypeVar("R")
 
 NEW_PASSWORD: Final = "OTTLA_NEW_PASSWORD"  # noqa: S105 -- the name of a variable
 
@@ -27,7 +25,7 @@ force_option = click.option(
 )
 
 
-def _resource_options(function: Callable[..., R]) -> Callable[..., R]:
+def _resource_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command ``--topic``, ``--group``..., and its function the resource, or ``None``."""
 
     @functools.wraps(function)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -15,12 +15,10 @@ from ottla.config.quantities import quota_of
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.quotas import ALL_KEYS
 
-R = TypeVar("R")
-
 _EVERY: Final = "*"
 
 
-def _owner_options(function: Callable[..., R]) -> Callable[..., R]:
+def _owner_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command the options that say whose quotas, and its function the entity and the keys.
 
     The first of its ``words`` is a user, unless it is about a quota.

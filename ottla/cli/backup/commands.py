@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -16,8 +16,6 @@ from ottla.cli.options import json_option, yes_option
 from ottla.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
-
-R = TypeVar("R")
 
 INTERVAL_MIN_MS: Final = 1_000
 """Each backup makes transactions wait for a moment."""
@@ -40,11 +38,11 @@ def _location(context: click.Context, parameter: click.Parameter, text: str) -> 
 _directory_argument = click.argument("directory", metavar="DIR", callback=_location)
 
 
-def _number_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def _number_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     return click.option("--backup", "number", type=click.IntRange(min=1), metavar="N", help=text)
 
 
-def _ids_option(name: str, text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def _ids_option[R](name: str, text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     return click.option(
         name, metavar="IDS", callback=lambda _c, _p, ids: parse_broker_ids(ids), help=text
     )

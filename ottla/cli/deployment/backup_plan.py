@@ -180,7 +180,7 @@ def _google_key(found: Mapping[str, str]) -> str:
     name = _GOOGLE_KEY if _GOOGLE_KEY in found else _GOOGLE_FILE
     try:
         key = json.loads(found[name] if name == _GOOGLE_KEY else Path(found[name]).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         key = None
     if not isinstance(key, dict) or key.get("type") != "service_account":
         raise CommandError(

@@ -59,7 +59,7 @@ def issuer_at(address: Address) -> str | None:
     try:
         presented = ssl.get_server_certificate(address, timeout=HANDSHAKE_TIMEOUT_S)
         issuer = x509.load_pem_x509_certificate(presented.encode()).issuer
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return issuer.rfc4514_string().removeprefix("CN=")
 

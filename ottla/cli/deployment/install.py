@@ -21,7 +21,7 @@ from contextlib import contextmanager
 from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import UNSET
 
@@ -73,8 +73,6 @@ from ottla.security.certificates import checked_credential, expiry_ms
 from ottla.security.identity import INSTALLER
 from ottla.storage.directory.claim import claim_directory
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_voters
-
-T = TypeVar("T")
 
 _ALL_LOST: Final = "If most servers are lost, restore a backup, or make a plan with a new name"
 
@@ -243,7 +241,7 @@ class _Installer:
         try:
             present = self._layout.credential(name).read_bytes()
             checked_credential(present, name, self._join.cluster.authorities.encode())
-        except (FileNotFoundError, InvalidConfigError):
+        except FileNotFoundError, InvalidConfigError:
             return False
         return expiry_ms(present) > self._machine.now_ms()
 
@@ -405,7 +403,7 @@ class _Installer:
             await admin.set_password(ADMINISTRATOR, join.password)
         write_file(file, digest, PRIVATE)
 
-    def _with_admin(self, call: Callable[[Admin], Awaitable[T]]) -> T:
+    def _with_admin[T](self, call: Callable[[Admin], Awaitable[T]]) -> T:
         cluster, credential = self._join.cluster, self._layout.credential(INSTALLER)
 
         async def run() -> T:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
@@ -23,8 +23,6 @@ from ottla.model.ids import BrokerId
 from ottla.model.server_plan import IDS_PER_SERVER, SERVERS_MAX
 from ottla.security.certificates import checked_authorities, checked_credential, note_in
 from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER
-
-T = TypeVar("T")
 
 BROKERS_PER_SERVER_MAX: Final = 32
 """A join file has a certificate for each."""
@@ -186,7 +184,7 @@ def encode(value: Struct) -> bytes:
     return msgspec.json.format(msgspec.json.encode(value)) + b"\n"
 
 
-def decode(content: bytes, kind: type[T], *, what: str, remedy: str) -> T:
+def decode[T](content: bytes, kind: type[T], *, what: str, remedy: str) -> T:
     """Return the validated content of a file; raises :exc:`CommandError`."""
     try:
         if not content or len(content) > FILE_BYTES_MAX:

@@ -87,7 +87,7 @@ class Machine:
         """Return the IP addresses of a name; none if it does not resolve."""
         try:
             found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             return []
         return [*dict.fromkeys(str(each[4][0]) for each in found)]
 

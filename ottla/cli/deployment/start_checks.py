@@ -106,7 +106,7 @@ def _check_readable(path: Path) -> None:
 def _check_resolves(name: str) -> None:
     try:
         socket.getaddrinfo(name, None)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         raise CommandError(
             f"{name} does not resolve for the user {USER}; add it to DNS or /etc/hosts, and make "
             "/etc/hosts and /etc/resolv.conf readable for all users"
@@ -118,7 +118,7 @@ def _check_certificate(name: str, layout: Layout, now_ms: int) -> None:
     content = file.read_bytes()
     try:
         checked_credential(content, name, layout.authorities.read_bytes())
-    except (InvalidConfigError, ValueError):
+    except InvalidConfigError, ValueError:
         raise CommandError(f"{file} or {layout.authorities} is damaged; {remedy}") from None
     if (ends_ms := expiry_ms(content)) <= now_ms:
         raise CommandError(f"the certificate in {file} expired on {day(ends_ms)}; {remedy}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, BinaryIO, Final, TypeVar
+from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
 
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from ottla.cli.erase.key_file import GivenKey
     from ottla.model.erasure_requests import OffsetRange
 
-R = TypeVar("R")
 
 _RANGE: Final = re.compile(r"(?:(.+)-)?([0-9]{1,9}):([0-9]{1,18})(?:-([0-9]{1,18}))?")
 
@@ -56,7 +55,7 @@ def _wait_ms(_context: click.Context, _parameter: click.Parameter, text: str | N
         raise click.BadParameter(str(error)) from None
 
 
-def _backups_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def _backups_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     return click.option("--backups", metavar="DIR", multiple=True, help=f"{text}; can be repeated.")
 
 

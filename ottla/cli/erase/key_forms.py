@@ -10,13 +10,13 @@ import csv
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 import msgspec
 
-Fields: TypeAlias = frozenset[tuple[str, str]]
-Spelling: TypeAlias = bytes | Fields
+type Fields = frozenset[tuple[str, str]]
+type Spelling = bytes | Fields
 """A whole key, or fields of a key with their values."""
 
 _JSON: Final = msgspec.json.Decoder(float_hook=str)

@@ -18,7 +18,7 @@ def fields_of(key: bytes | None) -> dict[str, object]:
     """Return the fields of a key that is a JSON object without spaces; otherwise none."""
     try:
         fields = msgspec.json.decode(key or b"", type=dict[str, object])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return fields if key and msgspec.json.format(key, indent=-1) == key else {}
 
@@ -51,7 +51,7 @@ def _value(name: str, text: str, like: object) -> str:
     try:
         if type(json.loads(text)) is type(like):
             return text.strip()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     raise CommandError(
         f"{text!r} is not valid for the field {name!r}; specify a value like {json.dumps(like)}"

@@ -79,7 +79,7 @@ class KeyPrinter:
             records = [Record(0, 0, key, None, ()) for key in keys]
             found = await self._decoding.decode_list(records, lambda it: shown_key(it.key or b""))
             decoded = [each.key.json if each.key else None for each in found]
-        write_output(b"".join(map(self._line, keys, decoded)))
+        write_output(b"".join(map(self._line, keys, decoded, strict=False)))
 
     def _line(self, key: bytes, decoded: bytes | None) -> bytes:
         if not self._as_json:

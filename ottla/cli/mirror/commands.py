@@ -5,21 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option, yes_option
 
-R = TypeVar("R")
-
 SOURCE_CONFIG_VARIABLE: Final = "OTTLA_SOURCE_CONFIG"
 
 _topics_argument = click.argument("topics", metavar="[TOPIC]...", nargs=-1)
 
 
-def _source_options(default: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def _source_options[R](default: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     address = click.option(
         "--from",
         "address",

@@ -54,11 +54,11 @@ def list_(
 
     page, decoded = with_admin(connection, call)
     if as_json:
-        jobs = list(map(as_document, page.jobs, decoded))
+        jobs = list(map(as_document, page.jobs, decoded, strict=False))
         print_json({"jobs": jobs, "next_cursor": page.next_cursor})
         return
     if page.jobs:
-        columns, rows = _COLUMNS[wanted.state], map(_cells, page.jobs, decoded)
+        columns, rows = _COLUMNS[wanted.state], map(_cells, page.jobs, decoded, strict=False)
         print_table(columns, [[row[each] for each in columns] for row in rows], has_ids=True)
     elif wanted.search or wanted.cursor:
         say(f"queue {name} has no such {wanted.state} jobs")

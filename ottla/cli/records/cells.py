@@ -186,7 +186,7 @@ class Cells:
 def _checked_json(text: str) -> str:
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise ValueError(f'{_shown(text)} is not JSON, such as ["a", "b"] or {{"a": 1}}') from None
     return text
 

@@ -9,7 +9,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 from urllib.parse import unquote
 
 from msgspec import Struct
@@ -17,13 +17,13 @@ from msgspec import Struct
 from ottla.schemas import parsing
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
-Kind: TypeAlias = Literal[
+type Kind = Literal[
     "text", "word", "boolean", "integer", "float", "decimal", "date", "timestamp",
     "timestamp_us", "local_time", "json",
 ]  # fmt: skip
 """A word is a string that cannot be empty: a symbol of an enum, a UUID or a time of day."""
 
-Node: TypeAlias = Any
+type Node = Any
 """A part of a parsed schema."""
 
 
@@ -39,7 +39,7 @@ class ColumnType(Struct, frozen=True):
     """The words that stand for a missing value in this column alone."""
 
 
-ColumnTypes: TypeAlias = Mapping[str, ColumnType]
+type ColumnTypes = Mapping[str, ColumnType]
 
 _AVRO: Final[dict[str, Kind]] = {
     "string": "text", "bytes": "text", "fixed": "word", "enum": "word", "boolean": "boolean",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cli.connection import Connection
 from ottla.cli.output import printable, say
@@ -18,8 +18,6 @@ from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
 from ottla.client.schemas.errors import NoSchemaRegistryError
 from ottla.client.schemas.record_files import check_decoded, undecided
 from ottla.record.filters import Content, RecordFilter
-
-T = TypeVar("T", bound=Content)
 
 OPTIONAL_TIMEOUT_MS: Final = 4_000
 """How long records wait for a registry that the user did not ask for."""
@@ -41,7 +39,7 @@ class Decoding:
         )
         return {record.offset: parts for record, parts in zip(records, decoded, strict=True)}
 
-    async def decode_list(
+    async def decode_list[T: Content](
         self, records: Sequence[T], name_of: Callable[[T], str]
     ) -> list[DecodedRecord]:
         """Return the decoded form of each record; ``name_of`` identifies one in a warning."""

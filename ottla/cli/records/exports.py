@@ -30,7 +30,7 @@ def export_problem(value: bytes, *, has_keys: bool) -> str | None:
     """Return why an input with this first value cannot be sent; it continues the words "line N"."""
     try:
         names = msgspec.json.decode(value, type=dict[str, msgspec.Raw]).keys()
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if names >= _WHOLE_RECORD:
         return (

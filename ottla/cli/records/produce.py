@@ -123,7 +123,7 @@ def _parse_encoding(
     try:
         "a".encode(text)  # rejects codecs that are not text encodings, such as base64
         return codecs.lookup(text).name
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise click.BadParameter(
             f"unknown encoding {text!r}; use a name such as cp1252, latin-1 or utf-16-le"
         ) from None
@@ -169,7 +169,7 @@ def _parse_time_zone(
         return UTC if text.lower() == "utc" else "local"
     try:
         return datetime.strptime(text, "%z").tzinfo if text[:1] in "+-" else ZoneInfo(text)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise click.BadParameter(
             f"unknown time zone {text!r}; use UTC, local, an offset such as +01:00, or a name such "
             "as Europe/Paris"

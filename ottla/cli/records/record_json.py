@@ -133,7 +133,7 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
     """
     try:
         text = _TEXT_RECORDS.decode(line)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return _decode_any(line, with_schemas) if line.strip() else None
     return InputRecord(
         value=_bytes_of(text.value),
@@ -217,7 +217,7 @@ def _plausible(timestamp_ms: int | None, *, is_copy: bool) -> int | None:
 def _document(line: bytes) -> dict[str, object]:
     try:
         document = json.loads(line.decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document = None
     if not isinstance(document, dict):
         raise ValueError(  # noqa: TRY004 -- the line is wrong, not a type
@@ -262,7 +262,7 @@ def _take_base64(document: Mapping[str, object], name: str) -> bytes:
     encoded = document[name]
     try:
         return base64.b64decode(encoded if isinstance(encoded, str) else "?", validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise ValueError(f'has a "{name}" that is not base64') from None
 
 

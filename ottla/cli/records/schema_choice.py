@@ -5,14 +5,12 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from ottla.cli.schema_registry import schema_registry_option
 from ottla.model.replacing import replace
-
-R = TypeVar("R")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +64,7 @@ key_schema_option = click.option(
 )
 
 
-def schema_options(function: Callable[..., R]) -> Callable[..., R]:
+def schema_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command with a ``topic`` the options, and its function ``schemas``."""
 
     @click.option(

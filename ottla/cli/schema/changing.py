@@ -115,7 +115,7 @@ async def _narrowings(
     try:
         earlier = await registry.resolved((await registry.version(subject, version)).id)
         return added_logical_types(await registry.resolve(schema), earlier)
-    except (SchemaNotFoundError, InvalidSchemaError):  # which the registry reports, if it matters
+    except SchemaNotFoundError, InvalidSchemaError:  # which the registry reports, if it matters
         return []
 
 

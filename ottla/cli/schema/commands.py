@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -18,7 +18,6 @@ from ottla.schemas.model import CompatibilityLevel, SchemaType
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import SchemaRegistry
 
-R = TypeVar("R")
 
 LATEST: Final = "latest"
 
@@ -61,7 +60,7 @@ def _parse_references(texts: Sequence[str]) -> list[tuple[str, str, int | str]]:
     return references
 
 
-def _registry_options(function: Callable[..., R]) -> Callable[..., R]:
+def _registry_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command the options that select a registry, and its function a client."""
 
     @functools.wraps(function)

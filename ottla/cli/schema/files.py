@@ -91,7 +91,7 @@ class SchemaFile(NamedTuple):
 def _is_avro(text: str) -> bool:
     try:
         document = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     if isinstance(document, dict):
         return document.get("type") in _NAMED_AVRO_TYPES

@@ -60,7 +60,7 @@ def stored_location(data: Path) -> str | None:
     """Return the value of ``--archive`` with which the data in ``data`` was last used."""
     try:
         location = parse_location((data / LOCATION_FILE).read_text().strip())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (OSError, UnicodeError, OttlaError) as error:
         raise CommandError(

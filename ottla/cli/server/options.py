@@ -9,7 +9,7 @@ import functools
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import click
 
@@ -18,8 +18,6 @@ from ottla.config.access_settings import RESET_PROTECTION
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig
 from ottla.config.quantities import setting_text_of
 from ottla.config.sources import Found, load_broker_config
-
-R = TypeVar("R")
 
 
 class Sources(NamedTuple):
@@ -73,7 +71,7 @@ _JSON = click.option(
 )
 
 
-def source_options(function: Callable[..., R]) -> Callable[..., R]:
+def source_options[R](function: Callable[..., R]) -> Callable[..., R]:
     """Give a command ``--config``, ``--set``, ``--insecure`` and ``--json``."""
 
     @functools.wraps(function)
@@ -88,7 +86,7 @@ def source_options(function: Callable[..., R]) -> Callable[..., R]:
     return chosen
 
 
-def data_option(text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
+def data_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
     """Give a command ``--data``; ``text`` says what is kept where."""
     return click.option(
         "--data",

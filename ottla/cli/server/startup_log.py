@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import threading
 from contextlib import suppress
-from typing import IO, AnyStr, Final, Generic
+from typing import IO, AnyStr, Final
 
 DELAY_MAX_S: Final = 10.0
 """A start takes about a second. After this time, the user needs to see what it is waiting for."""
@@ -20,7 +20,7 @@ LINES_MAX: Final = 1_000
 _ROUTINE: Final = re.compile(r"(\S+ +\| )?[\d:.]+ INFO ")
 
 
-class StartupLog(Generic[AnyStr]):
+class StartupLog[AnyStr: (bytes, str)]:
     """A stream that holds whole lines until it is released. Any thread may use it."""
 
     def __init__(self, stream: IO[AnyStr], *, delay_max_s: float = DELAY_MAX_S) -> None:

@@ -87,7 +87,7 @@ class _Run:
         with self.pipe:
             try:
                 self.result = self.pipe.recv()
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 self._process.join()
                 self.result = Crash(self._seed, self._reason(self._process.exitcode or 0))
         self._process.join()

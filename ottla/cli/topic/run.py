@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.cli.admin_call import unless_missing, with_admin
 from ottla.cli.confirmation import confirm_stakes
@@ -37,8 +37,8 @@ from ottla.model.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionE
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
 
-Described: TypeAlias = tuple[TopicDescription, list[ConfigEntry]]
-Progress: TypeAlias = Mapping[TopicPartition, CompactionProgress]
+type Described = tuple[TopicDescription, list[ConfigEntry]]
+type Progress = Mapping[TopicPartition, CompactionProgress]
 
 PARTITION_COLUMNS: Final = ("partition", "leader", "replicas", "in sync", "start", "end", "size")
 COMPACTION_COLUMNS: Final = ("dirty", "cleanable", "compacted")

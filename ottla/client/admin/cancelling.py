@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, aclosing, asynccontextmanager, suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.client.admin import job_lists, job_requests
 from ottla.client.admin.job_ends import EndReporter, despite_outage
@@ -35,7 +35,7 @@ from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.runtime.bounded_map import for_each
 from ottla.v1 import share_groups_pb2 as pb
 
-_Range: TypeAlias = pb.ListJobsResponse.Range
+type _Range = pb.ListJobsResponse.Range
 
 _REQUESTS_AT_ONCE: Final = 32
 

@@ -45,7 +45,7 @@ def task_call_of(value: bytes | None) -> TaskCall | None:
                 return _call(name, _celery_arguments(message), headers.get("id", ""))
             case {"task": str(name), "args": list(args), "kwargs": dict(kwargs)} as message:
                 return _call(name, _arguments(args, kwargs), message.get("id", ""))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     return None
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Final, Literal, get_args
 from urllib.parse import quote, unquote_to_bytes
 
 from ottla.client.admin.dead_letters import DeadLetter, letters_at
@@ -30,7 +30,7 @@ from ottla.record.records import Record
 from ottla.runtime.scheduler import give_way, paced
 from ottla.v1 import share_groups_pb2 as pb
 
-JobState: TypeAlias = Literal["waiting", "running", "retrying", "scheduled", "dead"]
+JobState = Literal["waiting", "running", "retrying", "scheduled", "dead"]
 
 SCHEDULED_PREFIX: Final = "scheduled:"
 """Begins the id of a scheduled job; its percent-encoded schedule id follows."""

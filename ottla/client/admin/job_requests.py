@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
-from ottla.client.admin.session import AdminSession, Method, Request, Response
+from ottla.client.admin.session import AdminSession, Method
 from ottla.client.backoff import Retries
 from ottla.client.routing import no_leader
 from ottla.model.errors import LeaderNotAvailableError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.v1 import share_groups_pb2 as pb
 
-Redirecting = TypeVar("Redirecting", pb.ListScheduledResponse, pb.ChangeScheduledResponse)
 
-
-async def ask_leader(
+async def ask_leader[Request, Response](
     session: AdminSession,
     partition: TopicPartition,
     method: Method[Request, Response],
@@ -33,9 +30,10 @@ async def ask_leader(
     return await _with_retries(session, attempt)
 
 
-async def ask_scheduler(
-    session: AdminSession, method: Method[Request, Redirecting], request: Request
-) -> Redirecting:
+async def ask_scheduler[
+    Request,
+    Redirecting: (pb.ListScheduledResponse, pb.ChangeScheduledResponse),
+](session: AdminSession, method: Method[Request, Redirecting], request: Request) -> Redirecting:
     """Return the response of the broker that has the scheduled records.
 
     Asking for the metadata of their topic would create it, and needs a right on it.
@@ -86,7 +84,7 @@ async def purge_scheduled(session: AdminSession, topic: str, before_offset: int 
     return await change_scheduled(session, request)
 
 
-async def _call(
+async def _call[Request, Response](
     session: AdminSession,
     leader: int,
     what: str,
@@ -99,7 +97,7 @@ async def _call(
     return await session.call_at(address, method, request)
 
 
-async def _with_retries(
+async def _with_retries[Response](
     session: AdminSession, attempt: Callable[[], Awaitable[Response]]
 ) -> Response:
     retries = Retries(session.connections, session.settings.request_timeout_ms)

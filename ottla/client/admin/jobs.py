@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from ottla.client.admin import job_lists, job_requests
 from ottla.client.admin.cancelling import cancellation, change_partition
@@ -23,8 +22,6 @@ from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.v1 import share_groups_pb2 as pb
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +138,6 @@ class JobAdmin(ShareGroupAdmin):
         return count + run.count
 
 
-def _in_requests(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def _in_requests[T](items: Sequence[T]) -> Iterator[Sequence[T]]:
     for start in range(0, len(items), JOBS_PER_REQUEST_MAX):
         yield items[start : start + JOBS_PER_REQUEST_MAX]

@@ -7,7 +7,7 @@ While one of them moves or has no leader, no broker names it, and all are asked 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.client.admin.session import AdminSession, Method
 from ottla.client.backoff import Retries
@@ -19,13 +19,11 @@ from ottla.v1.transactions_pb2 import ListTransactionsResponse
 INCOMPLETE_WAIT_MS: Final = 2_000
 """For a caller that can use an incomplete list. A move takes some tenths of a second."""
 
-Request = TypeVar("Request")
-Response = TypeVar("Response", ListGroupsResponse, ListTransactionsResponse)
 
 OnIncomplete = Callable[[OttlaError], None] | None
 
 
-async def from_all_coordinators(
+async def from_all_coordinators[Request, Response: (ListGroupsResponse, ListTransactionsResponse)](
     session: AdminSession,
     method: Method[Request, Response],
     request: Request,

@@ -316,6 +316,6 @@ async def describe_existing(admin: TopicAdmin, names: Sequence[str]) -> list[Top
             found += await admin.describe_topics(names[start : start + TOPICS_PER_REQUEST_MAX])
         except PartialFailureError as error:
             found += error.results
-        except (UnknownTopicOrPartitionError, TopicAuthorizationError, InvalidTopicError):
+        except UnknownTopicOrPartitionError, TopicAuthorizationError, InvalidTopicError:
             continue
     return found

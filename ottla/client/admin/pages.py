@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.model.errors import OttlaError, RequestTimedOutError, Result
 
@@ -18,10 +18,8 @@ PAGE_ITEMS: Final = 200
 PAGING_MAX_S: Final = 120.0
 """No page begins after this time, which is enough for tens of thousands of groups."""
 
-Value = TypeVar("Value")
 
-
-async def in_pages(
+async def in_pages[Value](
     names: Sequence[str],
     describe: Callable[[Sequence[str]], Awaitable[Mapping[str, Result[Value]]]],
     *,

@@ -221,7 +221,7 @@ async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
     if name not in queue.topics and (name in topics or may_be_hidden):
         try:
             await admin.describe_topics([name])
-        except (UnknownTopicOrPartitionError, InvalidTopicError):
+        except UnknownTopicOrPartitionError, InvalidTopicError:
             if name in topics:
                 why = f"topic {name} does not exist"
                 return replace(queue, topic_error=why, is_topic_deleted=True)

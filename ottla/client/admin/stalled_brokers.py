@@ -26,7 +26,7 @@ async def describe_fenced(admin: Admin, broker_id: int) -> BrokerDescription | N
             broker = await admin.describe_broker(
                 broker_id, with_partitions=False, include_fenced=True
             )
-    except (OttlaError, TimeoutError):
+    except OttlaError, TimeoutError:
         return None
     # Another broker may have taken over the address.
     return broker if broker.broker_id == broker_id else None

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
-
-Result = TypeVar("Result")
 
 CONNECTS_MAX: Final = 5
 """The most times that one call connects. A call keeps its client connected, so only a fork that
@@ -117,7 +115,7 @@ class BlockingClient:
     ) -> None:
         self.stop()
 
-    def _call(
+    def _call[Result](
         self,
         method: Callable[..., Coroutine[Any, Any, Result]],
         *arguments: Any,  # noqa: ANN401  # the method's own
@@ -127,7 +125,7 @@ class BlockingClient:
         with self._in_use():
             return self._running().call(method(*arguments, **options))
 
-    def _call_nowait(
+    def _call_nowait[Result](
         self,
         method: Callable[..., Result],
         *arguments: Any,  # noqa: ANN401  # the method's own
@@ -144,7 +142,7 @@ class BlockingClient:
         host_process.notice_fork()
         return self._thread or self._start_for(lambda: self._thread)
 
-    def _start_for(self, needed: Callable[[], Result | None]) -> Result:
+    def _start_for[Result](self, needed: Callable[[], Result | None]) -> Result:
         """Start, and return a part of the running client, which another thread's fork can end."""
         attempts = connection_attempts()
         with self._in_use():

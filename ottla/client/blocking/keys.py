@@ -10,7 +10,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Self, Unpack, overload
 
 from ottla.client.blocking.client import connection_attempts
 from ottla.client.errors import DeliveryTimeoutError
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from typing_extensions import TypeForm
 
     from ottla.client.record_types import Unspecified
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class _InCaller(AsyncKeys):
@@ -48,7 +45,7 @@ class _InCaller(AsyncKeys):
         finally:
             self._local.stop()
 
-    async def _run(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+    async def _run[T](self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
         self._is_used = True
         attempts = connection_attempts()
         while True:
@@ -61,9 +58,9 @@ class _InCaller(AsyncKeys):
                     raise unknown_outcome("the client was interrupted in another thread") from None
 
 
-def _blocking(
-    method: Callable[Concatenate[AsyncKeys[Key, Value], P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Keys[Key, Value], P], T]:
+def _blocking[K, V, **P, T](
+    method: Callable[Concatenate[AsyncKeys[K, V], P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Keys[K, V], P], T]:
     @wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
     def call(self: Keys, /, *arguments: P.args, **options: P.kwargs) -> T:
         try:

@@ -799,7 +799,7 @@ class Consumer(Generic[Key, Value]):
 class _Done:
     """An awaitable that is complete, and needs no event loop."""
 
-    def __await__(self) -> Generator[None, None, None]:
+    def __await__(self) -> Generator[None]:
         yield from ()
 
 

@@ -20,7 +20,7 @@ import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeAlias, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Self, Unpack, overload
 
 from ottla.client import forks, host_process
 from ottla.client.errors import ClientClosedError, DeserializationError
@@ -62,10 +62,9 @@ if TYPE_CHECKING:
 
     from ottla.client.record_types import Unspecified
 
-T = TypeVar("T")
 
-GivenRecord: TypeAlias = tuple[object, object] | tuple[object, object, GivenHeaders]
-Conditions: TypeAlias = Mapping[Any, int | AnyOffset] | Iterable[tuple[object, int | AnyOffset]]
+type GivenRecord = tuple[object, object] | tuple[object, object, GivenHeaders]
+type Conditions = Mapping[Any, int | AnyOffset] | Iterable[tuple[object, int | AnyOffset]]
 
 
 class Keys(Generic[Key, Value]):
@@ -393,7 +392,7 @@ class Keys(Generic[Key, Value]):
 
     # --- Requests ---
 
-    async def _run(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+    async def _run[T](self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
         """Return ``await work(session, *arguments)``. Calls wait nowhere else."""
         host_process.notice_fork()
         self._check_open()

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from ottla.client import rpc, slow_links
 from ottla.client.addresses import Address
@@ -43,7 +43,7 @@ from ottla.v1 import keys_pb2 as pb
 if TYPE_CHECKING:
     from ottla.client.schemas.writing import SchemaWriter
 
-Request: TypeAlias = (
+type Request = (
     pb.ReadKeysRequest
     | pb.WaitForKeysRequest
     | pb.ReadHistoryRequest

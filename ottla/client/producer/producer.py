@@ -188,7 +188,7 @@ class Producer:
             handle = accumulator.append(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )
-        except (BufferFullError, MessageTooLargeError):
+        except BufferFullError, MessageTooLargeError:
             handle = await session.append_when_there_is_space(
                 queues, key, value, headers=headers, partition=partition, timestamp_ms=timestamp_ms
             )

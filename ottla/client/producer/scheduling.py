@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 from datetime import datetime, timedelta
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from ottla.client.producer.accumulator import TopicQueues
 from ottla.client.producer.delivery import RecordHandle
@@ -20,15 +20,13 @@ from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record import schedule_headers
 from ottla.record.builder import Headers
 
-Delay: TypeAlias = float | timedelta
+type Delay = float | timedelta
 """Seconds, if it is a number."""
 
-DueTime: TypeAlias = datetime | int
+type DueTime = datetime | int
 """With a time zone; or milliseconds since 1970."""
 
-ScheduleId: TypeAlias = str | bytes
-
-Handle = TypeVar("Handle", bound=RecordHandle)
+type ScheduleId = str | bytes
 
 
 class Later(NamedTuple):
@@ -92,7 +90,7 @@ class Later(NamedTuple):
         return schedule_headers.NOT_BEFORE, b"%d" % not_before
 
 
-async def send_cancellation(
+async def send_cancellation[Handle: RecordHandle](
     session: ProducerSession[Handle],
     settings: ProducerSettings,
     topic: str,

@@ -13,14 +13,14 @@ import asyncio
 from collections import Counter, deque
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Generic
+from typing import TYPE_CHECKING, Final
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.connections import Connections
 from ottla.client.coordinators import GroupCoordinator, TransactionCoordinator
 from ottla.client.errors import BufferFullError, ClientClosedError, RecordsFailedError
 from ottla.client.metadata import MetadataCache
-from ottla.client.producer.accumulator import Accumulator, Handle, TopicQueues, cannot_be_committed
+from ottla.client.producer.accumulator import Accumulator, TopicQueues, cannot_be_committed
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.sender import Sender
@@ -61,7 +61,7 @@ class _Waiter:
     woken: asyncio.Future[None]
 
 
-class ProducerSession(Generic[Handle]):
+class ProducerSession[Handle: RecordHandle]:
     """Connected, and able to send. Made by :meth:`start`."""
 
     def __init__(

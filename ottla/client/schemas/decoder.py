@@ -14,7 +14,7 @@ from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryAccessError
@@ -28,7 +28,7 @@ from ottla.schemas.codec.framing import Frame, SchemaId, frame_of
 from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
-Convert: TypeAlias = Callable[[ResolvedSchema, Sequence[bytes]], Awaitable[list[Converted]]]
+type Convert = Callable[[ResolvedSchema, Sequence[bytes]], Awaitable[list[Converted]]]
 """Runs :meth:`JsonConverter.convert` outside the event loop."""
 
 TURN_BODIES_MAX: Final = 1_000

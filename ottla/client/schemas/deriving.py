@@ -77,7 +77,7 @@ def _failing_field(kind: type) -> str:
         try:
             if not shape.in_pydantic:
                 msgspec.json.schema(shape.annotation, schema_hook=nested_schema)
-        except (TypeError, NameError):
+        except TypeError, NameError:
             return path
     return kind.__name__
 

@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
@@ -52,8 +52,6 @@ from ottla.schemas.model import (
     missing_references,
     resolve,
 )
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -393,7 +391,7 @@ class SchemaRegistry(RegistryClient):
                 check_size(known[reference])
         return resolve(schema, known.get)
 
-    async def _get(self, kind: type[T], path: str, **query: object) -> T:
+    async def _get[T](self, kind: type[T], path: str, **query: object) -> T:
         return _checked(kind, await self.request("GET", path, None, **query))
 
 
@@ -416,7 +414,7 @@ def _body(schema: Schema, **others: object) -> Mapping[str, object]:
     }
 
 
-def _checked(kind: type[T], document: object) -> T:
+def _checked[T](kind: type[T], document: object) -> T:
     try:
         return msgspec.convert(document, kind)
     except msgspec.ValidationError as error:

@@ -231,7 +231,7 @@ def _result(endpoint: Endpoint, status: int, content: bytes) -> object:
     is_success = HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES
     try:
         document = msgspec.json.decode(content or b"null")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         document, is_success = None, False
     if is_success:
         return document

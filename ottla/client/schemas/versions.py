@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.client.schemas.errors import (
     SchemaNotFoundError,
@@ -19,7 +19,7 @@ from ottla.schemas.codec.base import Codec
 from ottla.schemas.codec.framing import SchemaId
 from ottla.schemas.errors import InvalidSchemaError
 
-Version: TypeAlias = tuple[str, int]
+type Version = tuple[str, int]
 
 VERSIONS_MAX: Final = 200
 """The latest versions that are loaded. Each takes two requests."""

@@ -12,7 +12,7 @@ import base64
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
@@ -42,7 +42,7 @@ from ottla.schemas.protobuf_positions import declared_first, path_in
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import RegisteredSchema
 
-Encode: TypeAlias = Callable[[Any], bytes]
+type Encode = Callable[[Any], bytes]
 
 ENCODERS_MAX: Final = 10_000
 """Combinations of topic and class that are remembered."""

@@ -48,7 +48,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from types import ModuleType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 from weakref import WeakSet
 
 from ottla.client import host_process
@@ -58,7 +58,6 @@ from ottla.runtime.private_names import require_private_names
 
 require_private_names("Python for clients")  # each of them imports this module
 
-Result = TypeVar("Result")
 _Events = list[tuple[selectors.SelectorKey, int]]
 
 _WAIT_MAX_S: Final = 1.0
@@ -168,7 +167,9 @@ class CallerLoop(asyncio.SelectorEventLoop):
         self._had_events = False
         _loops.add(self)
 
-    def run(self, work: Coroutine[Any, Any, Result], timeout_s: float | None = None) -> Result:
+    def run[Result](
+        self, work: Coroutine[Any, Any, Result], timeout_s: float | None = None
+    ) -> Result:
         """Return a coroutine's result, or raise :exc:`TimeoutError` after ``timeout_s``.
 
         If the wait ends early, the coroutine is cancelled.

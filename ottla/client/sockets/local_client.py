@@ -14,7 +14,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from weakref import WeakSet
 
 from ottla.client import host_process
@@ -22,9 +22,6 @@ from ottla.client.errors import ClientClosedError, DeliveryTimeoutError
 from ottla.client.rpc import StatusError
 from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.model.errors import OttlaError
-
-Client = TypeVar("Client")
-Result = TypeVar("Result")
 
 _FINISH_TIMEOUT_S: Final = 20
 """For the remaining calls of a client that was replaced, whose own timers may be lost."""
@@ -83,7 +80,7 @@ class _ClientLoop(CallerLoop):
             raise error
 
 
-class LocalClient(Generic[Client]):
+class LocalClient[Client]:
     """See above. ``create`` is called on the loop. Cancelling the client's tasks must end it."""
 
     def __init__(self, create: Callable[[], Client]) -> None:
@@ -92,7 +89,7 @@ class LocalClient(Generic[Client]):
         """By the depth of nested calls."""
         _clients.add(self)
 
-    def call(self, work: Callable[..., Awaitable[Result]], *arguments: object) -> Result:
+    def call[Result](self, work: Callable[..., Awaitable[Result]], *arguments: object) -> Result:
         """Return the result of ``await work(client, *arguments)``."""
         host_process.notice_fork()
         user = object()
@@ -117,7 +114,7 @@ class LocalClient(Generic[Client]):
         for depth, loop in list(self._loops.items()):
             self._retire(depth, loop)
 
-    async def _perform(
+    async def _perform[Result](
         self, loop: _ClientLoop, work: Callable[..., Awaitable[Result]], arguments: tuple[Any, ...]
     ) -> Result:
         try:

@@ -132,7 +132,7 @@ class Handler:
         try:
             with self._span(delivery):
                 await self._function(*arguments)
-        except (KeyboardInterrupt, GeneratorExit):
+        except KeyboardInterrupt, GeneratorExit:
             raise
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError) and _is_cancelling():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from msgspec import Struct
 
@@ -21,8 +21,6 @@ from ottla.model.administration import (
 from ottla.model.errors import InvalidRequestError, Result
 from ottla.model.ids import BrokerId, MetadataOffset, TopicPartition
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
-
-Answer = TypeVar("Answer")
 
 # --- Configuration --------------------------------------------------------------------
 
@@ -101,7 +99,7 @@ class DescribedQuorum(QuorumDescription):
 class AdministrationService(Protocol):
     """Changes who serves what. The controller decides which changes are allowed."""
 
-    async def submit(self, request: TypedRequest[Answer]) -> Answer:
+    async def submit[Answer](self, request: TypedRequest[Answer]) -> Answer:
         """Send a request to the controller, and return its response.
 
         Only the types in :mod:`ottla.cluster.api.admin_requests` are accepted. Each documents its

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
 from ottla.model.erasures import PartitionReach
@@ -17,9 +17,9 @@ class PartitionId(NamedTuple):
     partition: int
 
 
-LogEnds: TypeAlias = Mapping[PartitionId, PartitionReach]
+type LogEnds = Mapping[PartitionId, PartitionReach]
 
-AskLogEnds: TypeAlias = Callable[[BrokerId, str, Sequence[PartitionId]], Awaitable[LogEnds]]
+type AskLogEnds = Callable[[BrokerId, str, Sequence[PartitionId]], Awaitable[LogEnds]]
 """Returns the whole logs of the partitions that a broker leads; none if it does not respond.
 
 The string is the id of the erasure, for which that broker then holds dead letters and due records.

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Generic, TypeVar
 
 from msgspec import Struct
 
-T = TypeVar("T")
 
-
-class Listed(Struct, Generic[T], frozen=True):
+class Listed[T](Struct, frozen=True):
     """A list is complete if the parts of all brokers together have every shard."""
 
     entries: Sequence[T]

@@ -27,7 +27,7 @@ from collections.abc import (
     Sequence,
 )
 from enum import Enum
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
 from msgspec import Struct, field
 
@@ -78,8 +78,6 @@ from ottla.runtime.sharing import Encodings
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.transaction_index import AbortedTransaction
-
-T = TypeVar("T")
 
 # --- Produce ------------------------------------------------------------------------
 
@@ -278,7 +276,7 @@ class FetchLimits(Struct, frozen=True, kw_only=True):
         return replace(self, min_bytes=min(self.min_bytes or 1, max_bytes), max_bytes=max_bytes)
 
 
-RequestOrder: TypeAlias = Callable[[Collection[TopicPartition]], Iterable[TopicPartition]]
+type RequestOrder = Callable[[Collection[TopicPartition]], Iterable[TopicPartition]]
 """Puts some partitions of a request into the order in which the request lists them."""
 
 
@@ -609,7 +607,7 @@ class GroupsService(Protocol):
             CoordinatorNotAvailableError: the group's partition has no leader, or not yet.
         """
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         """Have the group's coordinator answer a request; waits as long as the request means to.
 
         Raises the errors of the request's class, and:

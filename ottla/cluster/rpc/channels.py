@@ -16,7 +16,7 @@ import asyncio
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final, TypeAlias, TypeVar, cast
+from typing import Final, cast
 
 import grpc
 
@@ -76,9 +76,8 @@ _OPTIONS: Final = [
     ("grpc.enable_http_proxy", 0),
 ]
 
-Response = TypeVar("Response")
 
-LookUp: TypeAlias = Callable[[Address], Awaitable[frozenset[str]]]
+type LookUp = Callable[[Address], Awaitable[frozenset[str]]]
 """Returns the addresses of a name, as numbers; :exc:`OSError`: there is no such name now."""
 
 
@@ -192,7 +191,7 @@ class BrokerChannels:
                 await channel.close(None)
         return newest
 
-    async def ask(
+    async def ask[Response](
         self,
         address: Address,
         method_of: Callable[[grpc.aio.Channel], Callable[..., Awaitable[Response]]],
@@ -205,7 +204,7 @@ class BrokerChannels:
         try:
             async with asyncio.timeout(timeout_s):  # includes resolving the name
                 return await method_of(await self.current(address))(request, timeout=timeout_s)
-        except (grpc.aio.AioRpcError, TimeoutError):
+        except grpc.aio.AioRpcError, TimeoutError:
             return None
 
     async def ready(self, address: Address) -> grpc.aio.Channel:

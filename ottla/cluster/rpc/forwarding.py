@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 import grpc
@@ -43,7 +43,7 @@ RUN_RESPONSE_TIMEOUT_MS: Final = RUN_COMMIT_TIMEOUT_MS + 2_000
 STREAM_IDLE_MS: Final = 30_000
 """An unused stream is closed after this time, which is longer than any run waits."""
 
-_Results: TypeAlias = Sequence[Result[PartitionAppended]]
+type _Results = Sequence[Result[PartitionAppended]]
 
 
 class RemoteLeaders:

@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
 from itertools import count
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 import grpc
 
@@ -34,13 +34,7 @@ class FromBroker(Protocol):
     broker_id: int
 
 
-CallT = TypeVar("CallT")
-ReplyT = TypeVar("ReplyT")
-MessageT = TypeVar("MessageT")
-RequestT = TypeVar("RequestT", bound=FromBroker)
-
-
-class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):
+class CallingEnd[CallT, ReplyT, MessageT](ABC):
     """Sends calls, and matches the replies in each ``MessageT`` to them."""
 
     def __init__(self, message_bytes_max: int) -> None:
@@ -59,7 +53,7 @@ class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):
     def _replies(self, message: MessageT) -> Iterable[tuple[int, Result[ReplyT]]]:
         """Decode the replies in a message, with their numbers."""
 
-    def _cancel(self, number: int) -> None:
+    def _cancel(self, number: int) -> None:  # noqa: B027 -- optional
         """Tell the other broker that a call was cancelled, if the format can express that."""
 
     async def _call(self, call: CallT, size_bytes: int) -> Result[ReplyT]:
@@ -114,7 +108,7 @@ class CallingEnd(ABC, Generic[CallT, ReplyT, MessageT]):
             self.end(BrokerNotAvailableError("the stream to another broker has ended; retry"))
 
 
-class ServingEnd(ABC, Generic[RequestT, ReplyT]):
+class ServingEnd[RequestT: FromBroker, ReplyT](ABC):
     """Runs the calls in each ``RequestT`` concurrently, and writes their replies."""
 
     def __init__(self, message_bytes_max: int) -> None:
@@ -166,7 +160,7 @@ class ServedStreams:
         self.is_closed = False
         self._ends: dict[ServingEnd[Any, Any], None] = {}
 
-    async def serve(
+    async def serve[RequestT: FromBroker](
         self, end: ServingEnd[RequestT, Any], messages: AsyncIterator[RequestT], context: Context
     ) -> None:
         """Serve one stream, and give it the status of its rejection, if it has one."""

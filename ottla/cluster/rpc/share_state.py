@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 from uuid import UUID
 
 import grpc
@@ -36,13 +36,11 @@ from ottla.v1 import share_state_pb2_grpc as pb_grpc
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
-T = TypeVar("T")
-
 
 class LocalGroups(Protocol):
     """The groups that this broker coordinates, without access control."""
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         """See :meth:`~ottla.cluster.api.services.GroupsService.submit`."""
 
 
@@ -122,7 +120,7 @@ class RemoteShareState:
             for each in response.partitions
         ]
 
-    async def _call(
+    async def _call[T](
         self, coordinator: BrokerId, call: Callable[[pb_grpc.ShareStatesAsyncStub], Awaitable[T]]
     ) -> T:
         address = self._address_of(coordinator)

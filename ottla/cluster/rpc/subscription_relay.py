@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import grpc
 
@@ -36,7 +36,6 @@ from ottla.v1 import subscription_relay_pb2_grpc as pb_grpc
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
 
-T = TypeVar("T")
 
 MESSAGE_BYTES: Final = 1 * MIB
 """A message takes no further call or reply beyond this size."""
@@ -85,7 +84,7 @@ class _RemoteLink(CallingEnd[pb.Relayed, object, pb.RelayMessage]):
     def has_ended(self) -> bool:
         return self.failure is not None
 
-    async def call(self, call: calls.Call[T]) -> T:
+    async def call[T](self, call: calls.Call[T]) -> T:
         relayed = _encoded(call)
         reply = await self._call(relayed, relayed.ByteSize())
         if isinstance(reply, OttlaError):

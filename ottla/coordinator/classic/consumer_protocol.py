@@ -6,7 +6,7 @@ Both messages begin with their version. Later versions only add fields.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.wire.codec import read_message, write_message
 from ottla.wire.malformed import MalformedError
@@ -15,8 +15,6 @@ from ottla.wire.messages.consumer_protocol_assignment import (
     TopicPartition,
 )
 from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
-
-M = TypeVar("M", ConsumerProtocolAssignment, ConsumerProtocolSubscription)
 
 _VERSION_BYTES: Final = 2
 _VERSION_MAX: Final = 3
@@ -50,7 +48,9 @@ def write_assignment(partitions: Mapping[str, Iterable[int]]) -> bytes:
     return bytes(_VERSION_BYTES) + write_message(message, 0)
 
 
-def _read(kind: type[M], content: bytes) -> M | None:
+def _read[M: (ConsumerProtocolAssignment, ConsumerProtocolSubscription)](
+    kind: type[M], content: bytes
+) -> M | None:
     # Some clients claim a version without sending its fields.
     for version in range(min(int.from_bytes(content[:_VERSION_BYTES]), _VERSION_MAX), -1, -1):
         try:

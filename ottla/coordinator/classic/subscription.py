@@ -27,7 +27,7 @@ def subscribed_topics(subscriptions: Iterable[bytes]) -> frozenset[str] | None:
     for subscription in subscriptions:
         try:
             topics.update(_topics(subscription))
-        except (struct.error, UnicodeDecodeError, ValueError):
+        except struct.error, UnicodeDecodeError, ValueError:
             return None
     return frozenset(topics)
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.model.ids import TopicId
 
-Partitions: TypeAlias = Mapping[TopicId, AbstractSet[int]]
+type Partitions = Mapping[TopicId, AbstractSet[int]]
 """Partitions that a member has or shall have."""
 
-Assigned: TypeAlias = Mapping[TopicId, Mapping[int, int]]
+type Assigned = Mapping[TopicId, Mapping[int, int]]
 """The same, with the member epoch at which each partition was given."""
 
 NOTHING: Final[Mapping[TopicId, frozenset[int]]] = {}

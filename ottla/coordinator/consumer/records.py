@@ -11,7 +11,7 @@ against each other, because records with different keys may come in any order.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.coordinator.consumer.assignment import Assigned, Partitions
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment, MemberState
@@ -43,8 +43,6 @@ from ottla.wire.group_records import (
     write_record_key,
     write_record_value,
 )
-
-Piece = TypeVar("Piece")
 
 _STATES: Final = frozenset(map(int, MemberState))
 
@@ -227,7 +225,7 @@ class ReplayedGroup:
             self.expressions.add(expression)
 
 
-def _put(pieces: dict[str, Piece], member_id: str, piece: Piece | None) -> None:
+def _put[Piece](pieces: dict[str, Piece], member_id: str, piece: Piece | None) -> None:
     if piece is None:
         pieces.pop(member_id, None)
     else:

@@ -11,7 +11,7 @@ import string
 import sys
 import unicodedata
 from collections.abc import Iterable
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 
 from msgspec import Struct
 
@@ -26,7 +26,7 @@ REPETITIONS_MAX: Final = 1_000
 
 _OCTAL_DIGITS_MAX: Final = 3
 
-Characters: TypeAlias = frozenset[str]
+type Characters = frozenset[str]
 """Of the alphabet; others cannot be in a name and are forgotten where they are read."""
 
 WORD: Final = frozenset(string.ascii_letters + string.digits + "_")
@@ -87,7 +87,7 @@ class Repeat(Struct, frozen=True):
     most: int | None
 
 
-Node: TypeAlias = CharacterSet | ZeroWidthAssertion | Sequence | Choice | Repeat
+type Node = CharacterSet | ZeroWidthAssertion | Sequence | Choice | Repeat
 
 _FLAGS: Final = Sequence(())
 """Stands for ``(?i)``, which is no part of anything."""

@@ -9,7 +9,7 @@ recognised here instead, by :class:`Sequences`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.config.mirroring import read_only_error
 from ottla.coordinator.scheduling.records import Target
@@ -25,7 +25,7 @@ PIECE_BYTES_MAX: Final = 4 * KIB
 LATE_STARTERS_MAX: Final = 100_000
 """Producers whose first sequence number in the log is remembered: as many as a log keeps."""
 
-Stored: TypeAlias = tuple[bytes, bytes | None]
+type Stored = tuple[bytes, bytes | None]
 """A key and a value of the log."""
 
 

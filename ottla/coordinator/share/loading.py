@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from msgspec import Struct, field
 
@@ -32,9 +31,6 @@ from ottla.wire.share_records import (
     ShareStateValue,
     read_share_key,
 )
-
-Key = TypeVar("Key")
-Value = TypeVar("Value", bound=RecordValue)
 
 
 class _StoredGroup(Struct):
@@ -100,7 +96,9 @@ class ShareLoading:
                 yield group
 
 
-def _put(values: dict[Key, Value], key: Key, kind: type[Value], content: bytes | None) -> None:
+def _put[Key, Value: RecordValue](
+    values: dict[Key, Value], key: Key, kind: type[Value], content: bytes | None
+) -> None:
     if content is None:
         values.pop(key, None)
     else:

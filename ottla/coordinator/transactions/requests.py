@@ -9,7 +9,6 @@ nothing, and are sent again with one.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Generic, TypeVar
 
 from msgspec import Struct
 
@@ -18,10 +17,8 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
 
-Answer_co = TypeVar("Answer_co", covariant=True)
 
-
-class TransactionRequest(Struct, Generic[Answer_co], frozen=True, kw_only=True):
+class TransactionRequest[Answer](Struct, frozen=True, kw_only=True):
     """A request about one transactional id, by what it is answered with."""
 
     transactional_id: str
@@ -40,7 +37,7 @@ class InitProducer(TransactionRequest[ProducerIdentity | None], frozen=True, kw_
     fresh_id: ProducerId | None = None
 
 
-class ProducerRequest(TransactionRequest[Answer_co], frozen=True, kw_only=True):
+class ProducerRequest[Answer](TransactionRequest[Answer], frozen=True, kw_only=True):
     """A request of the id's producer.
 
     Errors: ``INVALID_PRODUCER_ID_MAPPING``, ``PRODUCER_FENCED``, and ``CONCURRENT_TRANSACTIONS``

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, Literal
 from urllib.parse import parse_qsl
 from uuid import UUID
 
@@ -23,7 +23,6 @@ from ottla.model.registry import LATEST, NUMBER_MAX, Code, RegistryError
 from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
 from ottla.schemas.model import SCHEMA_BYTES_MAX, Reference, Schema, SchemaType
 
-T = TypeVar("T")
 Json = dict[str, Any]
 
 CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
@@ -96,7 +95,7 @@ class Query(Struct, rename="camel"):
                 "omit the prefix ':.CONTEXT:'",
             )
 
-    def page(self, items: Iterable[T]) -> Iterable[T]:
+    def page[T](self, items: Iterable[T]) -> Iterable[T]:
         """Return the part of a list that was asked for."""
         start = min(max(0, self.offset), NUMBER_MAX)
         return islice(items, start, start + self.limit if 0 < self.limit < NUMBER_MAX else None)
@@ -186,7 +185,7 @@ def subject_in(text: str) -> str:
     return text.removeprefix(":.:")
 
 
-async def body_of(request: Request, kind: type[T], *, invalid: Code) -> T:
+async def body_of[T](request: Request, kind: type[T], *, invalid: Code) -> T:
     """Return a request's body; ``invalid`` is the code for JSON with the wrong fields."""
     if request.content_type not in _ACCEPTED_TYPES:
         raise HttpRequestError(

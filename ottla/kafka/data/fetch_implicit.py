@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Collection, Iterator
 from functools import partial
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.cluster.api.request_errors import unknown_topic_id
 from ottla.cluster.api.services import FetchFailed, FetchLimits, FetchService, PartitionFetched
@@ -45,7 +45,7 @@ from ottla.wire.schema import Buffer
 _SESSION_WEIGHT: Final = 3
 """An empty session takes as much memory as this many partitions."""
 
-_News: TypeAlias = dict[int, list[Buffer]]
+type _News = dict[int, list[Buffer]]
 """The entries of a topic that are valid for one response, by partition."""
 
 
@@ -245,7 +245,7 @@ class ImplicitSessions:
         if layout.is_without_session(body):
             try:
                 session = self._updated(context, layout, body, image)
-            except (IrregularFetchError, MalformedError):
+            except IrregularFetchError, MalformedError:
                 session = None
         if session is None:
             self._close(context.connection.number)

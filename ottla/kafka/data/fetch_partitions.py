@@ -8,7 +8,7 @@ changes an option that applies to all partitions.
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from ottla.cluster.api.services import FetchService, PartitionToFetch
@@ -21,10 +21,10 @@ FOLLOWERS_FROM: Final = 11
 follower's errors (KIP-392)."""
 _READ_COMMITTED: Final = 1
 
-TopicKey: TypeAlias = str | UUID
+type TopicKey = str | UUID
 """A topic's name, or its id from version 13 on."""
-Named: TypeAlias = Sequence[tuple[TopicKey, Collection[FetchPartition]]]
-Forgotten: TypeAlias = Sequence[tuple[TopicKey, Sequence[int]]]
+type Named = Sequence[tuple[TopicKey, Collection[FetchPartition]]]
+type Forgotten = Sequence[tuple[TopicKey, Sequence[int]]]
 
 
 class ReadOptions(NamedTuple):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeAlias
+from typing import Final
 from uuid import UUID
 
 from msgspec import Struct, field
@@ -44,8 +44,8 @@ _LEADERS_FROM: Final = 16
 _STORAGE_ERROR_FROM: Final = 6
 _UNKNOWN: Final = -1
 
-Results: TypeAlias = list[PartitionFetched | FetchFailed]
-_Entries: TypeAlias = dict[TopicKey, list[PartitionData]]
+type Results = list[PartitionFetched | FetchFailed]
+type _Entries = dict[TopicKey, list[PartitionData]]
 
 
 class Failures(Struct):

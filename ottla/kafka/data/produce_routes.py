@@ -13,7 +13,7 @@ when the names change.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 from uuid import UUID
 
 from msgspec import Struct
@@ -30,7 +30,7 @@ from ottla.wire.produce_layout import ProduceLayout
 
 _ADDS_PARTITIONS_FROM: Final = 12
 
-Records: TypeAlias = Sequence[Buffer | None]
+type Records = Sequence[Buffer | None]
 """What a request has for each destination of its route."""
 
 

@@ -6,7 +6,7 @@ import asyncio
 import ipaddress
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.coordinator.requests import OffsetToCommit
 from ottla.kafka.data.current_leaders import Cluster
@@ -19,8 +19,6 @@ from ottla.wire.messages.txn_offset_commit import TxnOffsetCommitRequestTopic
 GROUPS_PER_REQUEST_MAX: Final = 1_000
 """Groups in one request. Each hundred takes a few milliseconds of the event loop."""
 
-Requested = TypeVar("Requested")
-Answered = TypeVar("Answered")
 
 CommittedTopic = OffsetCommitRequestTopic | TxnOffsetCommitRequestTopic
 
@@ -84,7 +82,7 @@ async def barrier(context: RequestContext) -> AsyncIterator[None]:
         context.leave_out(loop.time() - began_s)
 
 
-async def of_each(
+async def of_each[Requested, Answered](
     requested: Sequence[Requested],
     answer: Callable[[Requested], Awaitable[Answered]],
     refuse: Callable[[Requested, OttlaError], Answered],
@@ -113,4 +111,4 @@ async def of_each(
     first: dict[object, int] = {}
     for number, one in enumerate(requested):
         first.setdefault(group_of(one), number)
-    return list(await asyncio.gather(*map(result, range(len(requested)), requested)))
+    return list(await asyncio.gather(*map(result, range(len(requested)), requested, strict=False)))

@@ -69,7 +69,7 @@ class TxnOffsetCommitHandler:
         commit = groups.CommitOffsets(
             group_id=request.group_id,
             member_id=request.member_id,
-            generation_or_member_epoch=request.generation_id,
+            generation_or_member_epoch=request.generation_id_or_member_epoch,
             group_instance_id=request.group_instance_id,
             offsets=offsets,
             transaction=groups.CommittingTransaction(

@@ -125,7 +125,7 @@ class Listener:
     def _accept(self, listening: socket.socket) -> None:
         try:
             accepted, peer = listening.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return
         except OSError as error:  # out of descriptors or memory, or a network error
             self._accept_later(listening, error)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import groupby
 from operator import itemgetter
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.services import Services
@@ -39,8 +39,6 @@ from ottla.wire.messages.describe_acls import (
     DescribeAclsResource,
     DescribeAclsResponse,
 )
-
-N = TypeVar("N", ResourceType, PatternType, Operation, Permission)
 
 _OF_RESOURCE: Final = itemgetter(slice(0, 3))
 
@@ -157,7 +155,7 @@ async def _tried(access: AccessService, acls: list[Acl]) -> list[OttlaError | No
         return [error] * len(acls)
 
 
-def _value(kind: type[N], number: int) -> N:
+def _value[N: (ResourceType, PatternType, Operation, Permission)](kind: type[N], number: int) -> N:
     try:
         return kind(number)
     except ValueError:

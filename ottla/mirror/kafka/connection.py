@@ -16,7 +16,7 @@ import secrets
 import ssl
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.config.addresses import Address
 from ottla.mirror.errors import MirrorError, SourceUnavailableError
@@ -56,8 +56,6 @@ _SIZE_BYTES: Final = 4
 _SERVER_FIRST: Final = re.compile(r"r=([^,]+),s=([A-Za-z0-9+/]+=*),i=(\d{1,9})(,.*)?")
 _CHECK_PROTOCOL: Final = "check the address, and security.protocol in the file of --source-config"
 
-R = TypeVar("R")
-
 
 class Connections:
     """A pool of connections to a cluster's brokers, each of which carries one request at a time."""
@@ -66,7 +64,7 @@ class Connections:
         self._access = access
         self._idle: dict[Address, list[_Connection]] = defaultdict(list)
 
-    async def call(
+    async def call[R](
         self, address: Address, request: GeneratedMessage, kind: type[R], versions: range
     ) -> R:
         """Send a request in the highest of ``versions`` that the broker has."""
@@ -174,7 +172,7 @@ class _Connection:
             self._expires_s = self._now_s() + _SESSION_SHARE * response.session_lifetime_ms / 1000
         return response.auth_bytes.decode(errors="replace")
 
-    async def call(self, request: GeneratedMessage, kind: type[R], versions: range) -> R:
+    async def call[R](self, request: GeneratedMessage, kind: type[R], versions: range) -> R:
         key = request.API_KEY
         version = max(set(versions) & set(self._versions.get(key, ())), default=None)
         if version is None:

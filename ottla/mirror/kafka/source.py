@@ -9,7 +9,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from itertools import groupby
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.config.addresses import Address
@@ -53,8 +53,7 @@ _FETCH_BY_NAME: Final = range(11, 13)
 _FETCH_BY_NAME_OR_ID: Final = range(11, 14)
 _WITHOUT_MEMBERS: Final = frozenset({"empty", "dead"})
 
-T = TypeVar("T")
-_Outcomes = Mapping[TopicPartition, Result[T]]
+type _Outcomes[T] = Mapping[TopicPartition, Result[T]]
 
 
 class KafkaSource:
@@ -136,7 +135,7 @@ class KafkaSource:
                     sizes[partition] = max(sizes[partition], each.partition_size)
         return sizes
 
-    async def _call_any(self, request: GeneratedMessage, kind: type[T], versions: range) -> T:
+    async def _call_any[T](self, request: GeneratedMessage, kind: type[T], versions: range) -> T:
         errors = []
         known = (self._responder, *self._servers, *self._brokers.values())
         for address in dict.fromkeys(filter(None, known)):
@@ -274,7 +273,7 @@ class KafkaSource:
 
         return await self._ask_leaders(offsets, ask, is_complete=False)
 
-    async def _ask_leaders(
+    async def _ask_leaders[T](
         self,
         places: Iterable[Place],
         ask: Callable[[Address, Sequence[Place]], Awaitable[_Outcomes[T]]],

@@ -13,7 +13,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Iterator
 from decimal import Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ottla.model.errors import InvalidRecordError
 from ottla.record import varint
@@ -41,7 +41,7 @@ from ottla.schemas.codec.schema_types import (
 )
 from ottla.schemas.codec.shapes import unchanged
 
-_Node: TypeAlias = Callable[["_Input", int], Any]
+type _Node = Callable[["_Input", int], Any]
 """Reads one value, at a depth."""
 
 

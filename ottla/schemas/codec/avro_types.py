@@ -11,7 +11,7 @@ import io
 from collections.abc import Callable
 from functools import cache, partial
 from operator import itemgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import fastavro
 from msgspec import NODEFAULT
@@ -37,7 +37,7 @@ from ottla.schemas.codec.schema_types import (
 )
 from ottla.schemas.codec.shapes import Convert, unchanged
 
-Parsed: TypeAlias = Any
+type Parsed = Any
 """An ``avro.schema.Schema``, whose attributes depend on its ``type``."""
 
 _PRIMITIVES: Final = {

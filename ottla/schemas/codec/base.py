@@ -11,14 +11,14 @@ import math
 import reprlib
 import struct
 from collections.abc import Callable, Sequence
-from typing import Any, Final, NoReturn, Protocol, Self, TypeAlias
+from typing import Any, Final, NoReturn, Protocol, Self
 
 from ottla.model.errors import RefusedError
 from ottla.model.limits import KIB, MIB
 from ottla.schemas.model import SchemaType
 
-Write: TypeAlias = Callable[[Any], bytes]
-Read: TypeAlias = Callable[[bytes], Any]
+type Write = Callable[[Any], bytes]
+type Read = Callable[[bytes], Any]
 
 DEPTH_MAX: Final = 100
 """Nested records, messages, arrays and maps. Protobuf's own parsers have the same limit."""

@@ -100,7 +100,7 @@ def tolerant_writer(
             except SchemaMismatchError as error:
                 try:  # The value may fit although its annotations do not.
                     raw = plain.of(kind)(shapes.to_plain(value))
-                except (TypeError, ValueError):
+                except TypeError, ValueError:
                     raise error from None
             review_instance(value, raw, lambda: load()(as_read(raw)), stores.omitted)
             return raw

@@ -11,13 +11,13 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from datetime import datetime
 from decimal import Decimal
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeVar
 
 from ottla.schemas.codec import scalars, shapes
 from ottla.schemas.codec.base import SchemaMismatchError, shown
 from ottla.schemas.codec.shapes import Shape
 
-Omitted: TypeAlias = Collection[tuple[type, str]]
+type Omitted = Collection[tuple[type, str]]
 """Fields that the schema lacks, each with its class."""
 
 _ANYTHING: Final = shapes.Anything()

@@ -17,7 +17,7 @@ which holds if the registry has the id and the data matches that schema to its l
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 from uuid import UUID
 
 from ottla.model.errors import InvalidRecordError
@@ -25,8 +25,8 @@ from ottla.record import varint
 from ottla.record.builder import Headers
 from ottla.schemas.codec.base import DEPTH_MAX, SchemaMismatchError
 
-SchemaId: TypeAlias = int | UUID
-Part: TypeAlias = Literal["key", "value"]
+type SchemaId = int | UUID
+type Part = Literal["key", "value"]
 
 ID_HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 
@@ -93,7 +93,7 @@ def split_message_path(body: bytes) -> tuple[Sequence[int], bytes]:
         for _ in range(count if count <= DEPTH_MAX else 0):
             index, position = varint.read_varint(body, position)
             indexes.append(index)
-    except (IndexError, InvalidRecordError):
+    except IndexError, InvalidRecordError:
         indexes = []
     if not indexes or min(indexes) < 0:
         raise SchemaMismatchError("the data does not begin with a valid Protobuf message path")

@@ -18,7 +18,7 @@ from contextlib import suppress
 from decimal import Decimal
 from functools import partial
 from types import NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -49,8 +49,8 @@ from ottla.schemas.codec.schema_types import (
 )
 from ottla.schemas.codec.shapes import Convert, Shape, unchanged
 
-Others: TypeAlias = tuple[Type, ...]
-_Step: TypeAlias = tuple[str, str, Convert, Convert]
+type Others = tuple[Type, ...]
+type _Step = tuple[str, str, Convert, Convert]
 """A field's name, its key for the class (empty to drop it), its getter and its conversion."""
 
 _PLAIN: Final = shapes.Anything()

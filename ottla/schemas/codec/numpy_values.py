@@ -39,7 +39,7 @@ def _replaced(value: Any, path: str) -> Any:
     if isinstance(value, list | tuple | set | frozenset):
         items = [_replaced(each, path) for each in value]
         build = getattr(value, "_make", type(value))
-        return value if all(map(is_, items, value)) else build(items)
+        return value if all(map(is_, items, value, strict=False)) else build(items)
     if not is_of_numpy(value):
         return _instance(value, path)
     is_numpy = type(value).__module__.startswith("numpy")
@@ -50,7 +50,9 @@ def _dictionary(value: Any, path: str) -> Any:
     new = {_replaced(key, path): _replaced(item, path_to(path, key)) for key, item in value.items()}
     if len(new) < len(value):
         raise SchemaMismatchError("two keys would be written as the same key", path)
-    if isinstance(value, dict) and all(map(is_, (*new, *new.values()), (*value, *value.values()))):
+    if isinstance(value, dict) and all(
+        map(is_, (*new, *new.values()), (*value, *value.values()), strict=False)
+    ):
         return value
     return new
 

@@ -14,7 +14,7 @@ from contextlib import suppress
 from decimal import Decimal
 from functools import cache, lru_cache
 from operator import itemgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec import NODEFAULT
 
@@ -46,7 +46,7 @@ from ottla.schemas.codec.schema_types import (
 )
 from ottla.schemas.codec.shapes import Convert, unchanged
 
-InstanceStore: TypeAlias = Callable[[type, Type], Convert | None]
+type InstanceStore = Callable[[type, Type], Convert | None]
 
 FAILED_BRANCHES_MAX: Final = 1_000_000
 """Branches of unions that are tried in vain for one value. Nested unions multiply them."""

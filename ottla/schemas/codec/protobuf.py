@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor
@@ -54,8 +54,8 @@ from ottla.schemas.errors import InvalidSchemaError
 from ottla.schemas.model import SchemaType
 from ottla.schemas.protobuf_positions import declared_first, path_in
 
-Message: TypeAlias = Any
-Path: TypeAlias = tuple[int, ...]
+type Message = Any
+type Path = tuple[int, ...]
 
 NARROW_FIELDS_MAX: Final = 64
 """Two bytes can stand for a message. With at most this many fields, that is within the budget."""
@@ -161,7 +161,7 @@ class ProtobufCodec:
                 self._scan(descriptor, data)
             try:
                 message = parse(data)
-            except (DecodeError, UnicodeDecodeError):
+            except DecodeError, UnicodeDecodeError:
                 self._scan(descriptor, data)  # which names the field
                 raise _invalid(descriptor) from None
             return load(message)
@@ -263,7 +263,7 @@ class _Reading:
         self.scan(descriptor, memoryview(data), 0, depth)
         try:
             message = GetMessageClass(descriptor).FromString(data)
-        except (DecodeError, UnicodeDecodeError):
+        except DecodeError, UnicodeDecodeError:
             raise _invalid(descriptor) from None
         return self.message(message, depth)
 

@@ -15,7 +15,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from google.protobuf import json_format
@@ -28,7 +28,7 @@ from ottla.schemas.codec.json_schema import REASON_CHARACTERS_MAX
 from ottla.schemas.codec.schema_types import Array, Field, Map, Record, Single, Symbols, Type, Union
 from ottla.schemas.codec.shapes import Convert, unchanged
 
-Descriptor: TypeAlias = Any
+type Descriptor = Any
 """Of a file, message or field. Their classes and attributes vary with the library's version."""
 
 ANY: Final = "google.protobuf.Any"

@@ -337,7 +337,7 @@ def _form(value: object) -> bytes:
     """Return a value's JSON without quotes, as in a key."""
     try:
         return json_values.encode(value).strip(b'"')
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return str(value).encode(errors="replace")
 
 

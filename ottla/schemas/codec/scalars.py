@@ -92,7 +92,7 @@ def _number(value: Any, *, is_single: bool) -> float:
         raise unexpected("a number", value)
     try:
         number: float = _FLOAT.unpack(_FLOAT.pack(value))[0] if is_single else float(value)
-    except (OverflowError, ValueError, struct.error):
+    except OverflowError, ValueError, struct.error:
         is_kept = False
     else:
         if not math.isfinite(number):
@@ -127,5 +127,5 @@ def binary(value: Any) -> bytes:
     try:
         is_text = isinstance(value, str)
         return base64.b64decode(value, validate=True) if is_text else bytes(memoryview(value))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise unexpected("bytes, or base64 in JSON", value) from None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from types import NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec import NODEFAULT, Struct
 
@@ -132,9 +132,9 @@ class Record:
         return {field.name: field for field in self._fields()}
 
 
-Type: TypeAlias = Single | Symbols | Array | Map | Union | Record
+type Type = Single | Symbols | Array | Map | Union | Record
 
-Reread: TypeAlias = Callable[[Type], Convert]
+type Reread = Callable[[Type], Convert]
 """Returns the function that turns a raw value as it is written into the one that is read."""
 
 

@@ -29,7 +29,6 @@ from typing import (
     NotRequired,
     Protocol,
     Required,
-    TypeAlias,
     TypeVar,
     Union,
     get_args,
@@ -41,7 +40,7 @@ from uuid import UUID
 import msgspec
 from msgspec import NODEFAULT, Struct
 
-Convert: TypeAlias = Callable[[Any], Any]
+type Convert = Callable[[Any], Any]
 
 RICH_TYPES: Final = (datetime, date, time, timedelta, UUID, Decimal)
 """The scalars that JSON writes as text."""
@@ -253,7 +252,7 @@ def _dump(model: Any, include: set[str] | None = None) -> Any:
         return serializer.to_python(model, by_alias=True, round_trip=True, include=include)
     try:  # a URL, a path and the like
         return sys.modules["pydantic_core"].to_jsonable_python(model)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise TypeError(f"{type(model).__name__} is not supported") from None
 
 

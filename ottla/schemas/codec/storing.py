@@ -12,7 +12,7 @@ from contextlib import suppress
 from enum import Enum
 from functools import partial
 from types import NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from uuid import UUID
 
 import msgspec
@@ -44,7 +44,7 @@ from ottla.schemas.codec.schema_types import (
 )
 from ottla.schemas.codec.shapes import Convert, Shape, unchanged
 
-_Step: TypeAlias = tuple[str, Convert, type | None, Convert]
+type _Step = tuple[str, Convert, type | None, Convert]
 """A field's name and getter, the class whose values need no conversion, and the conversion."""
 
 

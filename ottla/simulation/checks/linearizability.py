@@ -61,7 +61,7 @@ def check_linearizable(history: PartitionHistory) -> None:
     returning: list[tuple[int, _State]] = []
     for operation in sorted(history.operations, key=attrgetter("called")):
         while returning and returning[0][0] < operation.called:
-            earliest = _State(*map(max, earliest, heappop(returning)[1]))
+            earliest = _State(*map(max, earliest, heappop(returning)[1], strict=False))
         heappush(returning, (operation.returned, log.state_after(operation, earliest)))
 
 

@@ -170,17 +170,15 @@ class SimulatedBroker(Broker):
 
     def _engine(self, **arguments: Any) -> RaftEngine:  # noqa: ANN401 -- passed through
         machine = self.machine
-        return machine.machinery.engine(
-            **arguments
-            | {
-                "machine": _WatchedMetadata(machine, arguments["machine"]),
-                "transport": _Overheard(machine, arguments["transport"]),
-                # A node that waited for room on its disk would let no time pass.
-                "file_system": self._file_system,
-                "role_changed": self._role_changed,
-                "settings": machine.settings.raft,
-            }
-        )
+        arguments |= {
+            "machine": _WatchedMetadata(machine, arguments["machine"]),
+            "transport": _Overheard(machine, arguments["transport"]),
+            # A node that waited for room on its disk would let no time pass.
+            "file_system": self._file_system,
+            "role_changed": self._role_changed,
+            "settings": machine.settings.raft,
+        }
+        return machine.machinery.engine(**arguments)
 
     def _role_changed(self, change: RoleChanged) -> None:
         machine = self.machine
@@ -199,7 +197,7 @@ class SimulatedBroker(Broker):
         return self._config.listeners.http
 
     async def _bind_kafka(self) -> KafkaServer:
-        self._kafka = cast("Any", _NoKafka())
+        self._kafka = cast("KafkaServer", _NoKafka())
         return self._kafka
 
     def _kafka_apis(self, parts: BrokerParts, served: Services) -> Sequence[ServedApi]:
@@ -244,7 +242,7 @@ class SimulatedBroker(Broker):
         for add_to in (*between_brokers(parts), *for_admins):
             add_to(cast("Any", server))
         self._listen(server)
-        self._grpc = cast("Any", _Listeners(address_of(self.machine.id)))
+        self._grpc = cast("GrpcListeners", _Listeners(address_of(self.machine.id)))
         self._undo.callback(server.close)
         self._undo.callback(parts.streams.close)
         return self._grpc

@@ -20,7 +20,7 @@ class SimulatedCompactions:
         self._disk = disk
         self._thread = thread
 
-    async def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    async def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report]:
         """Yield the reports of a job."""
         loop = asyncio.get_running_loop()
         reports = worker.work(job, file_system=self._disk, has_read=lambda _: None, ask=ask)

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -34,8 +34,6 @@ from ottla.simulation.world import World
 
 LOCATION: Final = "s3://simulated"
 _WRITES: Final = frozenset({"put", "create", "delete"})
-
-T = TypeVar("T")
 
 
 class StoreFaults(Struct, frozen=True, kw_only=True):
@@ -196,7 +194,7 @@ class SimulatedStore:
         self.objects.pop(name, None)
         self._modified_ms.pop(name, None)
 
-    def _call(self, kind: str, name: str, effect: Callable[[], T]) -> T:
+    def _call[T](self, kind: str, name: str, effect: Callable[[], T]) -> T:
         self.calls[kind] += 1
         self.before_call(kind, name)
         faults, chance = self.faults, self.random.random
@@ -230,7 +228,7 @@ class StoreClient(AwaitedStore):
         super().__init__(store)
         self._simulated = store
 
-    async def _run(self, call: Callable[[], T]) -> T:
+    async def _run[T](self, call: Callable[[], T]) -> T:
         store = self._simulated
         try:
             await self._travel()

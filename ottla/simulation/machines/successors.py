@@ -6,7 +6,7 @@ Each has a world of its own and a copy of the store, so the source continues, an
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import OttlaError
@@ -23,8 +23,6 @@ from ottla.simulation.world import World
 
 WAIT_MAX_MS: Final = 40_000
 """Covers elections, and the retries of a broker that backs off."""
-
-T = TypeVar("T")
 
 
 class Successor:
@@ -64,7 +62,7 @@ class Successor:
             if machine.process is not None:
                 machine.kill(power=True)
 
-    def at_leader(
+    def at_leader[T](
         self,
         name: TopicPartition,
         work: Callable[[BrokerProcess, Partition], Awaitable[T]],

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextlib import suppress
-from typing import Any, Final, Generic, ParamSpec, TypeVar
+from typing import Any, Final
 
 from ottla.runtime.worker import NOTHING, Nothing, Rounds
 from ottla.simulation.machines.process import Process
@@ -22,10 +22,6 @@ Delay = Callable[[], int]
 
 _SYNC_THREADS: Final = ("ottla-syncs", "ottla-journal", "ottla-disk-probe")
 _DISK_THREADS: Final = (*_SYNC_THREADS, "ottla-raft", "ottla-logs", "ottla-reader", "compaction")
-
-T = TypeVar("T")
-R = TypeVar("R")
-P = ParamSpec("P")
 
 
 def _at_once(action: Action) -> None:
@@ -71,7 +67,7 @@ class SimulatedExecutor(Executor):
         self._delay_ms = delay_ms
         self._waiting: deque[Callable[[], None]] = deque()
 
-    def submit(  # type: ignore[override]  # the parameters are not positional only
+    def submit[**P, R](  # type: ignore[override]  # the parameters are not positional only
         self, fn: Callable[P, R], *args: P.args, **kwargs: P.kwargs
     ) -> Future[R]:
         """Do something soon."""
@@ -105,7 +101,7 @@ class SimulatedExecutor(Executor):
         """Have nothing to end."""
 
 
-class SimulatedWorker(Generic[T]):
+class SimulatedWorker[T]:
     """See :class:`~ottla.runtime.worker.Worker`."""
 
     def __init__(
@@ -134,7 +130,7 @@ class SimulatedWorker(Generic[T]):
         """See :class:`~ottla.runtime.worker.Worker`."""
         return len(self._inbox)
 
-    def call(self, work: Callable[[], R]) -> asyncio.Future[R]:
+    def call[R](self, work: Callable[[], R]) -> asyncio.Future[R]:
         """See :class:`~ottla.runtime.worker.Worker`."""
         loop = asyncio.get_running_loop()
         return loop.run_in_executor(SimulatedExecutor(self._process, self._delay_ms), work)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import aclosing
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.archive.cutting import Job, upload
 from ottla.cluster.replicas.archive.process import Uploaded
@@ -17,13 +17,11 @@ from ottla.simulation.machines.store import StoreClient
 CALL_TIMEOUT_MS: Final = 3_000
 """Shorter than a real one, so that a call that hangs ends within a seed."""
 
-T = TypeVar("T")
-
 
 class ImpatientClient(StoreClient):
     """A broker's client of the simulated store."""
 
-    async def _call(self, timeout_ms: int, call: Callable[[], T]) -> T:
+    async def _call[T](self, timeout_ms: int, call: Callable[[], T]) -> T:
         return await super()._call(min(timeout_ms, CALL_TIMEOUT_MS), call)
 
 

@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import NewTopic as ClientTopic
@@ -63,8 +63,6 @@ PROMOTION_MAX_MS: Final = 120_000
 
 _AT_SOURCE: Final = "source-of-"
 """Both clusters are one here, so a group commits at the source under this prefix."""
-
-T = TypeVar("T")
 
 
 class Role(Enum):
@@ -127,7 +125,7 @@ class _Source:
     def _renamed(self, place: Place) -> Place:
         return place._replace(partition=self._migration.renaming(place.partition))
 
-    def _rekeyed(self, values: Mapping[Place, T]) -> dict[Place, T]:
+    def _rekeyed[T](self, values: Mapping[Place, T]) -> dict[Place, T]:
         return {self._renamed(place): value for place, value in values.items()}
 
     async def describe(self) -> SourceCluster:
@@ -199,7 +197,7 @@ class _Person(CoroutineClient):
         self._target = _Target(self._admin, migration)
         self._source = _Source(self, self._admin, migration)
 
-    async def _repeat(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _repeat[T](self, attempt: Callable[[], Awaitable[T]]) -> T:
         while True:
             with suppress(OttlaError):
                 return await attempt()

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import (
@@ -51,8 +51,6 @@ from ottla.simulation.workloads.clients.transactional_producer import Transactio
 from ottla.simulation.workloads.service_workload import Plan, config_changes
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import LOOK_INTERVAL_MS, Violation
-
-Client = TypeVar("Client", bound=CoroutineClient)
 
 SHORTAGE_WEIGHTS: Final[Mapping[str, int]] = {
     "kill": 4,
@@ -267,7 +265,7 @@ class ShortageWorkload:
         self._filler = self._run(_Sender(site, FILLER, RECORD_BYTES, limit=-1))
         self._watch_reserves()
 
-    def _run(self, client: Client) -> Client:
+    def _run[Client: CoroutineClient](self, client: Client) -> Client:
         self._clients.append(client)
         client.start()
         return client

@@ -72,7 +72,7 @@ def plausible_page(content: memoryview, start_offset: int) -> Sequence[ArchiveEn
     """Return the entries of a page whose checksum is unknown; none if it is visibly damaged."""
     try:
         entries = msgspec.json.decode(content, type=_Page).entries
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return ()
     is_plausible = (
         entries

@@ -17,7 +17,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -30,7 +30,7 @@ from ottla.storage.chunks.names import MISSING, UNDECIDED, attempt_of, is_kept, 
 SEQUENCES_MAX: Final = 256
 """Different sequences of records up to one offset. With more, the totals prove nothing."""
 
-_Path: TypeAlias = "tuple[Candidate, _Path] | None"
+type _Path = "tuple[Candidate, _Path] | None"
 
 
 class Evidence(Struct, frozen=True, kw_only=True):

@@ -107,7 +107,7 @@ class BatchFilter:
         is_old = header.next_offset <= self._latest.start_offset
         try:
             return self._latest_of_old(batch) if is_old else self._latest_of_new(batch)
-        except (CorruptMessageError, InvalidRecordError):
+        except CorruptMessageError, InvalidRecordError:
             return batch
 
     def _latest_of_new(self, batch: RecordBatch) -> RecordBatch | None:

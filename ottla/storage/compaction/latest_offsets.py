@@ -85,7 +85,7 @@ class LatestOffsets:
                     return False
                 try:
                     self._add(batch)
-                except (CorruptMessageError, InvalidRecordError):
+                except CorruptMessageError, InvalidRecordError:
                     self._unreadable.add(header.base_offset)
             self.end_offset = header.next_offset
         return True

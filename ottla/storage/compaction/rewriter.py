@@ -61,7 +61,7 @@ class SegmentRewriter:
         self._has_read = has_read
         self._ask = ask
 
-    def batches(self, segment: SegmentToCompact) -> Generator[RecordBatch, None, None]:
+    def batches(self, segment: SegmentToCompact) -> Generator[RecordBatch]:
         """Yield the batches of a segment. Its file is open until the generator ends."""
         with closing(self._open(segment)) as log:
             yield from self._batches(log, segment)

@@ -7,7 +7,6 @@ writers too.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -28,9 +27,9 @@ class WritePlanned(Struct, frozen=True, kw_only=True):
     size_bytes: int
 
 
-SpaceRequest: TypeAlias = SegmentPlanned | WritePlanned
+SpaceRequest = SegmentPlanned | WritePlanned
 
-AskForSpace: TypeAlias = Callable[[SpaceRequest], bool]
+type AskForSpace = Callable[[SpaceRequest], bool]
 
 
 class SpaceWithdrawnError(Exception):

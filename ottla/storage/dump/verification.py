@@ -106,7 +106,7 @@ def is_data_directory(path: Path, *, file_system: FileSystem) -> bool:
 def _holds_log(directory: Path, *, file_system: FileSystem) -> bool:
     try:
         return has_log(file_system.list(directory))
-    except (NotADirectoryError, FileNotFoundError):
+    except NotADirectoryError, FileNotFoundError:
         return False
 
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -35,7 +35,7 @@ _END_MARK: Final = 2**32 - 1
 ENTRY_HEADER_BYTES: Final = _HEADER.size
 PART_HEADER: Final = Struct("<20siiqqI")
 
-LogKey: TypeAlias = bytes
+type LogKey = bytes
 """Topic id and partition, as a part has them."""
 
 

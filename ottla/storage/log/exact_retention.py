@@ -57,6 +57,6 @@ def _by_age(log: PartitionLog, rules: RetentionRules, start_offset: int, wall_ms
         found = log.offset_for_timestamp(
             wall_ms - rules.retention_ms, start_offset=start_offset, end_offset=end_offset
         )
-    except (CorruptMessageError, InvalidRecordError):
+    except CorruptMessageError, InvalidRecordError:
         return 0
     return end_offset if found is None else found.offset

@@ -130,7 +130,7 @@ def read_restart_point(
         if only:
             point = point._replace(files={suffix: files[suffix] for suffix in only})
         return point if with_checksums(point, directory, file_system=file_system) == point else None
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     except OSError as error:
         if not is_medium_error(error):

@@ -188,7 +188,7 @@ class Split:
             self._put_in_place(piece)
             self._check_not_linked()
             new = self._open(piece.start.offset)
-        except (OSError, StorageError):
+        except OSError, StorageError:
             self._discard(piece.start.offset)
             raise
         with state.read_lock.exclusive():
@@ -223,7 +223,7 @@ class Split:
             for transaction in segment.transactions.ended_from(start.offset):
                 writer.abort_of(transaction)
             writer.finish(segment.extent.next_offset)
-        except (OSError, StorageError):
+        except OSError, StorageError:
             writer.discard()
             raise
 

@@ -21,7 +21,7 @@ closed segment is rebuilt, and that of the active segment is bypassed.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -42,7 +42,6 @@ BATCHES_CHECKED_AT_ONCE_MAX: Final = 400
 the event loop is brief. One on a thread may be, because it holds the interpreter's lock meanwhile.
 """
 
-Result = TypeVar("Result")
 
 _HEADER_FIRST_BYTES_MIN: Final = 64 * KIB
 """Reading this much in vain, because the first batch is larger, costs more than a system call."""
@@ -294,7 +293,7 @@ def _from_within_gap(read: LogRead, offset: int) -> LogRead:
     )
 
 
-def trusting_index_first(
+def trusting_index_first[Result](
     segment: Segment, operation: Callable[[SegmentReader], Result], *, closed: bool
 ) -> Result:
     """Do ``operation``; if it finds an index wrong or unreadable, do it again without that index.

@@ -19,7 +19,7 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from weakref import ref
 
 from msgspec import Struct
@@ -37,8 +37,6 @@ from ottla.storage.segment.entry_file import WouldWaitError
 from ottla.storage.segment.indexes import SegmentIndexes
 from ottla.storage.segment.tail import SegmentFile
 from ottla.storage.segment.transaction_index import TransactionIndex
-
-Result = TypeVar("Result")
 
 
 class Extent(Struct, frozen=True, gc=False):
@@ -412,7 +410,7 @@ class Segment:
             lambda: self.checked_indexes().catch_up(self.log, size_bytes=size)
         )
 
-    def _using_indexes(self, work: Callable[[], Result]) -> Result:
+    def _using_indexes[Result](self, work: Callable[[], Result]) -> Result:
         """Do ``work``; if an index is wrong or unreadable, rebuild both and do it again."""
         try:
             return work()

@@ -50,7 +50,7 @@ class TxnOffsetCommitRequest(GeneratedMessage, kw_only=True):
         Field("group_id", "string", "0+"),
         Field("producer_id", "int64", "0+"),
         Field("producer_epoch", "int16", "0+"),
-        Field("generation_id", "int32", "3+"),
+        Field("generation_id_or_member_epoch", "int32", "3+"),
         Field("member_id", "string", "3+"),
         Field("group_instance_id", "string", "3+", nullable="3+"),
         Field("topics", TxnOffsetCommitRequestTopic, "0+", array=True),
@@ -60,7 +60,7 @@ class TxnOffsetCommitRequest(GeneratedMessage, kw_only=True):
     group_id: str = ""
     producer_id: int = 0
     producer_epoch: int = 0
-    generation_id: int = -1
+    generation_id_or_member_epoch: int = -1
     member_id: str = ""
     group_instance_id: str | None = None
     topics: list[TxnOffsetCommitRequestTopic] = field(default_factory=list)

@@ -142,7 +142,9 @@ async def test_mixed_records_keep_their_order_across_turns(decoder):
     keys = [prefix_of(2) + varint.encode(len(text)) + text for text in texts]
     values = [ANN, b"plain", prefix_of(77) + b"x", ANN[:-1], *keys[:5]]
 
-    found = [each async for each in decoder.decode_each(list(map(record, values, keys)))]
+    found = [
+        each async for each in decoder.decode_each(list(map(record, values, keys, strict=False)))
+    ]
 
     quoted = [b'"%b"' % text for text in texts]
     assert [each.key.json for each in found] == quoted

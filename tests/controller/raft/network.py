@@ -10,9 +10,6 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Hashable
 from itertools import count
 from random import Random
-from typing import Generic, TypeVar
-
-MessageT = TypeVar("MessageT")
 
 
 class VirtualClock:
@@ -34,7 +31,7 @@ class VirtualClock:
         self._now_ms += milliseconds
 
 
-class Network(Generic[MessageT]):
+class Network[MessageT]:
     """All links of a cluster. ``arrived(source, target, link, message)`` hands one over."""
 
     def __init__(self, arrived: Callable[[int, int, int, MessageT], None]) -> None:

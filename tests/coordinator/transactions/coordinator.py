@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from ottla.config.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, Token
@@ -20,8 +20,6 @@ from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
-
-T = TypeVar("T")
 
 FIRST_ID = 1_000
 MINUTE_MS = 60_000
@@ -59,7 +57,7 @@ class Coordinator:
         while (deadline_ms := self.shard.deadline_ms()) is not None and deadline_ms <= self.now_ms:
             self.perform(self.shard.tick(self.now_ms))
 
-    def submit(self, request: TransactionRequest[T]) -> T:
+    def submit[T](self, request: TransactionRequest[T]) -> T:
         token = self._new_token()
         self.perform(self.shard.request(token, request, self.now_ms))
         answer = self.answers.pop(token)

@@ -123,7 +123,7 @@ class Walk:
             assert not process.is_fenced, "who was fenced once stays so"
         except ConcurrentTransactionsError:
             pass
-        except (ProducerFencedError, InvalidProducerIdMappingError):
+        except ProducerFencedError, InvalidProducerIdMappingError:
             process.is_fenced = True
 
     def write(self, process: Process) -> None:

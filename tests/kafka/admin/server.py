@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable
 from concurrent.futures import Executor
-from typing import TypeVar, cast
+from typing import cast
 
 from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.api.services import Services
@@ -36,8 +36,6 @@ from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.quorum.controller.control_plane import ME, ControlPlane, Hosted
 from tests.grpc_api.fakes import ListedLogs, NoGroups
 from tests.kafka.transactions.scripted import ScriptedMarkers, ScriptedTransactions
-
-R = TypeVar("R", bound=Message)
 
 LISTENER = "PLAINTEXT"
 BROKER_CONFIGS = {"node.id": str(ME), "log.dir": "/data", "log.retention.ms": "7000"}
@@ -124,7 +122,7 @@ class AdminServer:
     def image(self) -> ClusterImage:
         return self.plane.metadata.image
 
-    async def ask(
+    async def ask[R: Message](
         self, request: Message, answered_with: type[R], *, version: int = -1, name: str = LISTENER
     ) -> R:
         """Ask at the newest version, or another; return what the client reads."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from ottla.cluster.serving.services.client_rates import QuotaWindows
@@ -57,8 +57,6 @@ from tests.batches import batch
 from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import ME, OTHER, ManualClock, World, broker
 from tests.kafka.transactions.scripted import ScriptedTransactions
-
-M = TypeVar("M", bound=Message)
 
 PRODUCE_NEWEST, FETCH_NEWEST, LIST_OFFSETS_NEWEST = 13, 18, 11
 FETCH_BYTES_MAX = 55 << 20
@@ -301,7 +299,7 @@ class DataServer:
         await self.world.change_partition(name, index, leader_epoch=epoch)
 
 
-def arrived(request: M, version: int) -> M:
+def arrived[M: Message](request: M, version: int) -> M:
     """Return a request as it comes out of the bytes that a client sends."""
     sent = memoryview(write_message(request, version))
     read = read_request(request.API_KEY, version, sent, 0)
@@ -321,7 +319,7 @@ def disconnect(connection):
         connection.on_close.popitem()[1]()
 
 
-def received(response: M, version: int) -> M:
+def received[M: Message](response: M, version: int) -> M:
     """Return a response as a client reads it."""
     return read_message(type(response), version, write_message(response, version))
 

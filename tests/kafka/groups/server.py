@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from uuid import UUID
 
 from ottla.cluster.api.lists import Listed
@@ -19,8 +19,6 @@ from ottla.wire.codec import read_message, read_request, write_message
 from ottla.wire.schema import Message
 from tests.cluster.world import broker, partition
 from tests.kafka.transactions.scripted import ScriptedTransactions
-
-T = TypeVar("T")
 
 WEB_ID = TopicId(UUID(int=7))
 UNKNOWN_ID = UUID(int=8)
@@ -39,7 +37,7 @@ class ScriptedGroups:
         del group_id
         return _given(self.coordinator)
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         self.requested.append(request)
         nothing = GroupIdNotFoundError(f"no group {request.group_id}")
         return cast("T", _given(self.answers.get(type(request), nothing)))
@@ -52,7 +50,7 @@ class ScriptedGroups:
         return Listed(_given(self.listed))
 
 
-def _given(answer: T | OttlaError) -> T:
+def _given[T](answer: T | OttlaError) -> T:
     if isinstance(answer, OttlaError):
         raise answer
     return answer

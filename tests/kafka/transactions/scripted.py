@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import TypeVar
 
 from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.transactions import (
@@ -15,8 +14,6 @@ from ottla.cluster.api.transactions import (
 from ottla.model.errors import OttlaError, TransactionalIdNotFoundError
 from ottla.model.ids import BrokerId, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-
-T = TypeVar("T")
 
 
 class ScriptedTransactions:
@@ -106,7 +103,7 @@ class ScriptedMarkers:
         return [[None] * len(marker.partitions) for marker in markers]
 
 
-def _given(answer: T | OttlaError) -> T:
+def _given[T](answer: T | OttlaError) -> T:
     if isinstance(answer, OttlaError):
         raise answer
     return answer

@@ -6,12 +6,22 @@ from datetime import date, datetime
 from enum import Enum
 from itertools import islice
 from types import NoneType
-from typing import Annotated, Any, Generic, Literal, LiteralString, NamedTuple, Protocol, TypeVar
+from typing import (
+    Annotated,
+    Any,
+    Generic,
+    Literal,
+    LiteralString,
+    NamedTuple,
+    Protocol,
+    TypeAliasType,
+    TypeVar,
+)
 
 import msgspec
 import pydantic
 import pytest
-from typing_extensions import TypeAliasType, TypedDict
+from typing_extensions import TypedDict
 
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.json_values import json_reader, write_json
@@ -78,10 +88,9 @@ def test_root_model_is_described_each_time_that_it_occurs():
 
 
 def test_alias_that_contains_itself_is_left_to_its_library():
-    tree = type("TypeAliasType", (), {})()  # before Python 3.12, a real alias cannot recur
-    tree.__value__ = list[list[tree]]
+    type Tree = list[list[Tree]]
 
-    assert type(shape_of(tree)) is shapes.Shape
+    assert type(shape_of(Tree)) is shapes.Shape
 
 
 def test_each_part_of_a_class_that_contains_itself_is_listed_once():
@@ -180,14 +189,14 @@ def test_annotation_may_name_a_nested_class_or_the_type_that_its_field_is_named_
         class Kind(Enum):
             OPENED = 1
 
-        kind: "Kind"
-        date: "date" = None
+        kind: Kind
+        date: date = None
 
     assert [each.shape.cls for each in shape_of(Event).members] == [Event.Kind, date]
 
 
 class Early(pydantic.BaseModel):
-    x: "Late"
+    x: Late
 
 
 class Late(pydantic.BaseModel):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import BROKERS_AT_ONCE, configs_of_brokers, configs_or_errors
@@ -33,7 +33,7 @@ from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import counted, named
 from ottla.runtime.bounded_map import for_each
 
-Values: TypeAlias = Mapping[str, str | None]
+type Values = Mapping[str, str | None]
 """New values by key; ``None`` removes a setting."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordination.coordinator.machine import GroupMachine
@@ -37,8 +37,6 @@ from ottla.coordinator.share.requests import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import Loss
-
-T = TypeVar("T")
 
 _OF_CONNECTIONS: Final = (ConnectionOpened, ConnectionClosed)
 """The events of connections. They only set and cancel deadlines, and are served whenever the state
@@ -94,7 +92,7 @@ class HostedGroups(HostedShard[GroupMachine]):
         """Return what is remembered of the records that a group has missed."""
         return {} if self._machine is None else self._machine.losses(group_id, self._now_ms())
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         """Have the machine answer; see :class:`ottla.cluster.api.services.GroupsService`."""
         machine = self._usable(
             needs_records=not isinstance(request, _NEEDS_NO_RECORDS),

@@ -14,12 +14,12 @@ marker::
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.transactions import ProducerIdentity
 
-LatestValues: TypeAlias = dict[bytes | None, bytes | None]
+type LatestValues = dict[bytes | None, bytes | None]
 """What the last record of each key says; ``None``: the key is gone. No coordinator writes a record
 without a key, which says nothing."""
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import TypeVar, cast
+from typing import cast
 
 from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -50,8 +50,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.replacing import replace
 
-T = TypeVar("T")
-Part = TypeVar("Part")
 Outcomes = Sequence[OttlaError | None]
 
 
@@ -95,7 +93,7 @@ class BrokerGroupsService:
             coordinated=f"group {group_id!r}",
         )
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         shard = self._shard(request.group_id)
         if not shard.is_ready:
             size_bytes = request_bytes(request)
@@ -175,7 +173,7 @@ class BrokerGroupsService:
 
         return await self._of_existing(request.partitions, self._why_unknown, delete)
 
-    async def _of_existing(
+    async def _of_existing[Part](
         self,
         parts: Sequence[Part],
         why_unknown: Callable[[Part], OttlaError | None],

@@ -37,7 +37,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -75,7 +75,6 @@ GROUP_LOG_RETRY_MAX_MS: Final = 10_000
 doubles.
 """
 
-Machine = TypeVar("Machine", bound=ShardMachine)
 
 SHARD_LOADED = Event("groups.shard_loaded", Severity.DEBUG)
 SHARD_NOT_LOADED = Event("groups.shard_not_loaded", Severity.ERROR)
@@ -105,7 +104,7 @@ class HeldLease(Protocol):
         """Wait while it :attr:`is_interrupted`."""
 
 
-class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
+class ShardContext[Machine: ShardMachine](Struct, frozen=True, kw_only=True):
     """What the shards of one broker have in common."""
 
     new_machine: Callable[[], Machine]
@@ -125,7 +124,7 @@ class ShardContext(Struct, Generic[Machine], frozen=True, kw_only=True):
     """What clients can see."""
 
 
-class HostedShard(Generic[Machine]):
+class HostedShard[Machine: ShardMachine]:
     """A shard, from the election of this broker to lead it until that ends."""
 
     def __init__(self, log: GroupLog, context: ShardContext[Machine]) -> None:

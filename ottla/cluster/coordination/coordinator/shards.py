@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.lists import Listed
@@ -37,7 +37,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.runtime.futures import freed_when_cancelled
 from ottla.runtime.waiting import wait_for_event
 
 CLOCK_CHECK_MS: Final = 1_000
@@ -47,11 +46,8 @@ HAND_OVER_MS: Final = 250
 """A client's requests for one list arrive within this time. So it may have asked the new leader of
 a shard too early, if the old one gave it up less than this ago."""
 
-T = TypeVar("T")
-Shard = TypeVar("Shard", bound=HostedShard[Any])
 
-
-class CoordinatorShards(Generic[Shard]):
+class CoordinatorShards[Shard: HostedShard[Any]]:
     """Begins and ends shards as the cluster changes. Used on one event loop."""
 
     def __init__(
@@ -106,7 +102,7 @@ class CoordinatorShards(Generic[Shard]):
 
     # --- Lists ---
 
-    async def listed(
+    async def listed[T](
         self, entries_of: Callable[[Shard], Iterable[T]], *, reports_gaps: bool
     ) -> Listed[T]:
         """Return this broker's part of a list; raises what ``entries_of`` does."""
@@ -148,8 +144,7 @@ class CoordinatorShards(Generic[Shard]):
                     for shard in self._shards.values():
                         if shard not in self._lives:
                             name = f"shard of {shard.log.topic_partition}"
-                            run = runs.create_task(shard.run(), name=name)
-                            self._lives[shard] = freed_when_cancelled(run)
+                            self._lives[shard] = runs.create_task(shard.run(), name=name)
                     self._changed.clear()
                     while not await wait_for_event(self._changed, CLOCK_CHECK_MS):
                         for shard in self._shards.values():

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -20,8 +20,6 @@ from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import BrokerId
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
 from ottla.runtime.backoff import Backoff
-
-T = TypeVar("T")
 
 SHARE_STATE_RETRY_MS: Final = 12_000
 """How long a call is retried: longer than a coordinator's failover, shorter than a client's request
@@ -91,7 +89,7 @@ class BrokerShareStateStore:
         except OttlaError as error:
             return [error] * len(partitions)
 
-    async def _submit(
+    async def _submit[T](
         self, request: GroupRequest[T], call: Callable[[BrokerId, int], Awaitable[T]]
     ) -> T:
         deadline = Deadline(SHARE_STATE_RETRY_MS)

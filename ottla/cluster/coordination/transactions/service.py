@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -68,8 +68,6 @@ TRANSACTION_END_WAIT_MS: Final = 500
 """How long a producer's next request waits for the markers of its previous transaction before it
 gets a retriable error. Markers take a few milliseconds, and clients back off for 100 ms.
 """
-
-T = TypeVar("T")
 
 
 class BrokerTransactionsService:
@@ -211,7 +209,7 @@ class BrokerTransactionsService:
             assert producer is not None, "one fresh id is enough"
         return producer
 
-    async def _after_last(self, transactional_id: str, call: Callable[[], Awaitable[T]]) -> T:
+    async def _after_last[T](self, transactional_id: str, call: Callable[[], Awaitable[T]]) -> T:
         """Ask, once the producer's last transaction has its markers; wait only so long."""
         deadline_ms = self._clock.now_ms() + TRANSACTION_END_WAIT_MS
         while True:

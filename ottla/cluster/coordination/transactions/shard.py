@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterator
 from functools import partial
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordination.coordinator.log import GroupLog
@@ -29,9 +29,6 @@ from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.limits import GROUP_LOG_WRITABLE_INTERVAL_MS
 from ottla.model.transactions import TransactionState
-from ottla.runtime.futures import freed_when_cancelled
-
-T = TypeVar("T")
 
 _NEEDS_NO_RECORDS: Final = (VerifyPartitions, DescribeTransaction)
 _NOT_HELD: Final = (*_NEEDS_NO_RECORDS, CompleteTransaction)
@@ -51,7 +48,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
         self._is_open.set()
         self._release: asyncio.TimerHandle | None = None
 
-    async def submit(self, request: TransactionRequest[T]) -> T:
+    async def submit[T](self, request: TransactionRequest[T]) -> T:
         """Have the machine answer; see :mod:`ottla.coordinator.transactions.requests`."""
         if not self._is_open.is_set() and not isinstance(request, _NOT_HELD):
             await self._is_open.wait()
@@ -111,7 +108,7 @@ class HostedTransactions(HostedShard[TransactionShard]):
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as duties:
-            writing = freed_when_cancelled(duties.create_task(self._write_markers()))
+            writing = duties.create_task(self._write_markers())
             await super().run()
             writing.cancel()
 

@@ -27,7 +27,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import zip_longest
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
 from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
@@ -50,7 +50,7 @@ from ottla.replication.leader import ACKS_ALL
 from ottla.runtime import purgatory
 from ottla.runtime.clock import Clock
 
-_Commit: TypeAlias = "asyncio.Future[purgatory.Outcome | OttlaError]"
+type _Commit = "asyncio.Future[purgatory.Outcome | OttlaError]"
 
 
 class GroupTransactions(Protocol):

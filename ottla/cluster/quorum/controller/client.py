@@ -25,7 +25,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Coroutine
-from typing import Final, Protocol, TypeVar, cast
+from typing import Final, Protocol, cast
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -80,9 +80,6 @@ from ottla.model.wording import plural
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.waiting import wait_for_event
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
-
-Answer = TypeVar("Answer")
-Result = TypeVar("Result")
 
 REPEATABLE: Final[frozenset[type]] = frozenset(
     {
@@ -202,7 +199,7 @@ class ControllerClient:
         """Return where a controller is asked; ``None`` if neither voters nor metadata say."""
         return self._voters.address_of(broker_id)
 
-    async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
+    async def submit[Answer](self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
         """Have the controller serve ``request``; return its answer.
 
         By then the change is committed, and applied by this broker: it is in the metadata cache.
@@ -223,7 +220,9 @@ class ControllerClient:
         )
         return served.answer
 
-    async def serve(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Served[Answer]:
+    async def serve[Answer](
+        self, request: TypedRequest[Answer], *, timeout_ms: int
+    ) -> Served[Answer]:
         """Have the controller serve ``request``; return its answer once it is committed.
 
         As :meth:`submit`, but this broker may not have applied it yet.
@@ -293,7 +292,7 @@ class ControllerClient:
 
     # --- Asking one ---
 
-    async def _submit_to(
+    async def _submit_to[Answer](
         self, target: BrokerId, request: TypedRequest[Answer], deadline: Deadline
     ) -> Served[Answer]:
         if target == self._broker_id:
@@ -310,7 +309,7 @@ class ControllerClient:
             )
         return await self._submit_remote(target, address, request, deadline)
 
-    async def _submit_remote(
+    async def _submit_remote[Answer](
         self, target: BrokerId, address: Address, request: TypedRequest[Answer], deadline: Deadline
     ) -> Served[Answer]:
         what = f"broker {target} at {address}"
@@ -344,7 +343,7 @@ class ControllerClient:
             raise _NotServedError(reason, redirect_to)
         raise reason
 
-    async def _unless_deposed(
+    async def _unless_deposed[Result](
         self,
         target: BrokerId,
         submission: Coroutine[object, object, Result],

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar, cast, get_args
+from typing import Any, Final, cast, get_args
 
 from ottla.controller.requests import (
     AclResult,
@@ -59,8 +59,6 @@ from ottla.model.ids import BrokerId
 from ottla.model.moves import MovesDescription
 from ottla.model.replacing import replace
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
-
-Answer = TypeVar("Answer")
 
 _FIELDS: Final[Mapping[type, str]] = {
     kind: re.sub("(?<=[a-z])(?=[A-Z])", "_", kind.__name__).lower() for kind in get_args(Request)
@@ -130,7 +128,7 @@ def decode_request(message: ControllerRequest) -> Request:
     return request
 
 
-def encode_answer(
+def encode_answer[Answer](
     request: TypedRequest[Answer], answer: Answer, *, metadata_offset: int
 ) -> ControllerResponse:
     """Return the message that answers ``request``."""
@@ -143,7 +141,7 @@ def encode_answer(
     return ControllerResponse(metadata_offset=metadata_offset, **encoded)
 
 
-def decode_answer(request: TypedRequest[Answer], message: ControllerResponse) -> Answer:
+def decode_answer[Answer](request: TypedRequest[Answer], message: ControllerResponse) -> Answer:
     """Return the answer to ``request``. It is no refusal: see :func:`decode_refusal`."""
     answer: Any = None
     if isinstance(request, AllocateProducerIds):

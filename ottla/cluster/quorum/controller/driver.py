@@ -38,7 +38,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar, cast
+from typing import Final, NamedTuple, Protocol, cast
 
 from msgspec import Struct
 
@@ -86,7 +86,6 @@ CONTROLLER_DECISIONS_MAX: Final = 3
 committed in between; if that keeps happening, an operator should get an error.
 """
 
-Answer = TypeVar("Answer")
 
 ActiveListener = Callable[[ControllerEpoch | None], None]
 """Called with the epoch in which this node is the controller; ``None``: it is not any more."""
@@ -113,7 +112,7 @@ class Proposer(Protocol):
         """Wait until everything committed before is applied here."""
 
 
-class Served(NamedTuple, Generic[Answer]):
+class Served[Answer](NamedTuple):
     """An answer, and where in the metadata log what it is about can be seen."""
 
     answer: Answer
@@ -210,7 +209,7 @@ class ControllerDriver:
         """
         _check_outcome(await self._quorum.barrier(timeout_ms=timeout_ms))
 
-    async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
+    async def submit[Answer](self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
         """Have the controller serve ``request``; return its answer.
 
         By then the change is committed and applied, and in this broker's metadata. Raises what
@@ -226,7 +225,7 @@ class ControllerDriver:
         )
         return served.answer
 
-    async def serve(
+    async def serve[Answer](
         self, request: TypedRequest[Answer], *, timeout_ms: int, urgent: bool = False
     ) -> Served[Answer]:
         """Have the controller serve ``request``; return its answer once it is committed.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ottla.controller.disk_usage import Disks
 from ottla.controller.mover import Mover, Step
@@ -15,8 +15,6 @@ from ottla.controller.rebalancing import plan_moves
 from ottla.controller.requests import AdvanceMoves
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
-
-Result = TypeVar("Result")
 
 
 class MovingCluster(Protocol):
@@ -30,7 +28,7 @@ class MovingCluster(Protocol):
     ) -> Disks:
         """Measure the disks of all unfenced brokers, and these replicas; ``None`` means all."""
 
-    async def compute(self, work: Callable[[], Result]) -> Result:
+    async def compute[Result](self, work: Callable[[], Result]) -> Result:
         """Run a long computation where it delays nothing else."""
 
     async def advance(self, request: AdvanceMoves) -> None:

@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Executor
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.driver import ControllerDriver
-from ottla.cluster.quorum.controller.move_loop import Result, take_step
+from ottla.cluster.quorum.controller.move_loop import take_step
 from ottla.controller.disk_usage import Disks
 from ottla.controller.mover import Mover
 from ottla.controller.requests import AdvanceMoves, ElectLeaders
@@ -36,9 +36,7 @@ STEP_INTERVAL_MS: Final = 1_000
 STEP_PAUSE_MS: Final = 100
 """Between two steps, each of which reads all partitions of the image."""
 
-MeasureDisks: TypeAlias = Callable[
-    [ClusterImage, Collection[TopicPartition] | None], Awaitable[Disks]
-]
+type MeasureDisks = Callable[[ClusterImage, Collection[TopicPartition] | None], Awaitable[Disks]]
 """Measures the disks of all unfenced brokers, and these replicas; ``None`` means all."""
 
 
@@ -116,7 +114,7 @@ class ReplicaMoves:
     ) -> Disks:
         return await self._measure(image, partitions)
 
-    async def compute(self, work: Callable[[], Result]) -> Result:
+    async def compute[Result](self, work: Callable[[], Result]) -> Result:
         return await asyncio.get_running_loop().run_in_executor(self._workers, work)
 
     async def advance(self, request: AdvanceMoves) -> None:

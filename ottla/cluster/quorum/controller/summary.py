@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -27,8 +27,6 @@ CLOCKS_APART_MAX_MS: Final = 250
 
 HEARTBEATS_APART_MAX_MS: Final = 1_000
 """The most time between the heartbeats of one group, which is twice their default interval."""
-
-Report = TypeVar("Report", BrokerView, MetadataPosition)
 
 
 class ViewGroup(Struct, frozen=True):
@@ -95,7 +93,7 @@ def _kind_of_view(view: BrokerView) -> Hashable:
     return view.clock_ms is None, view.is_confirmed, frozenset(view.settings.items())
 
 
-def _groups(
+def _groups[Report: (BrokerView, MetadataPosition)](
     reports: Iterable[Report],
     kind_of: Callable[[Report], Hashable],
     time_ms: Callable[[Report], int],
@@ -112,7 +110,7 @@ def _groups(
     return chain.from_iterable(by_kind.values())
 
 
-def _ranges_of(group: Iterable[Report]) -> tuple[int, ...]:
+def _ranges_of[Report: (BrokerView, MetadataPosition)](group: Iterable[Report]) -> tuple[int, ...]:
     ranges: list[int] = []
     for each in sorted(report.broker_id for report in group):
         if ranges and ranges[-1] == each - 1:

@@ -31,7 +31,7 @@ import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct, field
 
@@ -60,8 +60,6 @@ ROOM_INTERVAL_MS: Final = 500
 """How often a journal that has no room on the disk is written to again."""
 
 WAITS_FOR_ROOM: Final = Event("quorum.journal_disk_full", Severity.ERROR)
-
-T = TypeVar("T")
 
 
 class Proposed(Struct, frozen=True):
@@ -370,7 +368,7 @@ def _deliver(notes: _Notes, observer: RaftObserver) -> None:
         _finish(future, proposed)
 
 
-def _finish(future: asyncio.Future[T], result: T) -> None:
+def _finish[T](future: asyncio.Future[T], result: T) -> None:
     """Give a future its result, unless its waiter has gone."""
     if not future.done():
         future.set_result(result)

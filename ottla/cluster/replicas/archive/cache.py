@@ -24,7 +24,7 @@ from concurrent.futures import Executor
 from contextlib import suppress
 from functools import cached_property, partial
 from itertools import count
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.replicas.archive.failures import ReadFailure, ReadFailures
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
@@ -76,7 +76,6 @@ error for a store that fails now and then, and a request that hangs delays them 
 
 READ_FAILED: Final = Event("archive.read_failed", Severity.ERROR)
 
-T = TypeVar("T")
 
 _Key = tuple[TopicId, int, str]
 
@@ -138,7 +137,7 @@ class Cached:
         """Reads in progress."""
         self.waiting: dict[Callable[[], None], None] = {}
 
-    def at_once(self, read: Callable[[ChunkCopy], T]) -> T | None:
+    def at_once[T](self, read: Callable[[ChunkCopy], T]) -> T | None:
         """Run a read that does not wait; ``None`` if it fails, for a thread to retry."""
         assert self.copy is not None, self.chunk
         try:
@@ -237,7 +236,7 @@ class ChunkCache:
         if is_finished and (self._wanted or self._ahead):
             self._changed.set()
 
-    async def use(self, cached: Cached, read: Callable[[ChunkCopy], T]) -> T:
+    async def use[T](self, cached: Cached, read: Callable[[ChunkCopy], T]) -> T:
         """Run ``read`` on a thread. Call it at once after :meth:`get`."""
 
         def ended(_: object) -> None:
@@ -394,7 +393,7 @@ class ChunkCache:
         self._changed.set()
         _wake(cached)
 
-    async def _retried(self, chunk: ArchivedChunk, get: Callable[[], Awaitable[T]]) -> T:
+    async def _retried[T](self, chunk: ArchivedChunk, get: Callable[[], Awaitable[T]]) -> T:
         try:
             for timeout_ms in EARLY_ATTEMPTS_MS:
                 with suppress(StoreUnavailableError, TimeoutError):

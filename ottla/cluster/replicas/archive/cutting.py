@@ -135,7 +135,7 @@ def upload(
     file_system: FileSystem,
     store: ObjectStore,
     has_read: Callable[[int], None] = lambda _size_bytes: None,
-) -> AsyncGenerator[ArchiveEntry, None]:
+) -> AsyncGenerator[ArchiveEntry]:
     """Yield the entries of the stored chunks, in order; for an erasure, also the unchanged ones.
 
     Raises:
@@ -150,7 +150,7 @@ def upload(
 
 async def _erase(
     job: ErasureJob, store: ObjectStore, has_read: Callable[[int], None]
-) -> AsyncGenerator[ArchiveEntry, None]:
+) -> AsyncGenerator[ArchiveEntry]:
     names, eraser = ObjectNames(job.version, job.leader_epoch, job.unique), job.erasures.eraser()
     survey, gathered = Survey(store, job.directory, has_read=has_read), GatheredChunks()
     for chunk in job.chunks:
@@ -167,7 +167,7 @@ async def _erase(
 
 async def _upload(
     job: UploadJob, file_system: FileSystem, store: ObjectStore, has_read: Callable[[int], None]
-) -> AsyncGenerator[ArchiveEntry, None]:
+) -> AsyncGenerator[ArchiveEntry]:
     aborted = AbortedTransactions(job.aborted)
 
     def leaves_out(header: BatchHeader) -> bool:

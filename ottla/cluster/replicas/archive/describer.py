@@ -242,6 +242,6 @@ class Describer:
     async def _is_intact(self, name: str) -> bool:
         try:
             verified(await self._objects.store.get(name))
-        except (ObjectMissingError, ObjectDeniedError, ValueError):
+        except ObjectMissingError, ObjectDeniedError, ValueError:
             return False
         return True

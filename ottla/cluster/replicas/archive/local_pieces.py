@@ -44,5 +44,5 @@ async def local_piece(
         return await loop.run_in_executor(
             readers, piece_of, batches(), range(start, end), bytes_max
         )
-    except (OffsetOutOfRangeError, CorruptMessageError, StorageError):
+    except OffsetOutOfRangeError, CorruptMessageError, StorageError:
         return None  # deleted meanwhile, or damaged too

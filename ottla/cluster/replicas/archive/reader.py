@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Sequen
 from contextlib import suppress
 from functools import partial
 from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from ottla.cluster.api.erasure_index import PartitionKey
 from ottla.cluster.replicas.archive.cache import (
@@ -53,7 +53,6 @@ LOCATED_AT_ONCE: Final = 64
 LOCATED_MAX: Final = 32_768
 """Entries that are kept for all partitions: about 10 MB."""
 
-T = TypeVar("T")
 
 _END_OFFSET: Final = attrgetter("end_offset")
 
@@ -314,7 +313,7 @@ class ArchiveReader:
     ) -> AsyncIterator[ArchiveEntry]:
         return manifest.covering(_root(partition, offsets), offsets, self.cache.loader(partition))
 
-    async def _ask(
+    async def _ask[T](
         self,
         partition: ReadablePartition,
         entry: ArchiveEntry,
@@ -340,7 +339,9 @@ class ArchiveReader:
         earlier: tuple[T] | None = self._results.get(key)
         return earlier[0] if earlier else await shield(self._shared(key, ask))
 
-    def _shared(self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]) -> asyncio.Task[T]:
+    def _shared[T](
+        self, key: Hashable, work: Callable[[], Coroutine[Any, Any, T]]
+    ) -> asyncio.Task[T]:
         """Return the task for ``key``, starting it if there is none. A failure is kept briefly."""
 
         def ended(task: asyncio.Task[T]) -> None:

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
 from ottla.model.ids import Offset
@@ -34,7 +34,6 @@ from ottla.storage.chunks.rebuilding import Evidence, covering, placeholder, reb
 _CHECKSUM_STEP_BYTES: Final = 512 * KIB
 """A whole chunk would hold the event loop for milliseconds."""
 
-T = TypeVar("T")
 
 _OFFSET: Final = attrgetter("offset")
 _END: Final = 1 << 63
@@ -400,7 +399,7 @@ class Survey:
         self._has_read(len(content))
         return content
 
-    async def _retried(self, call: Callable[[str], Awaitable[T]], name: str) -> T:
+    async def _retried[T](self, call: Callable[[str], Awaitable[T]], name: str) -> T:
         for _ in range(self._attempts - 1):
             with suppress(StoreUnavailableError):
                 return await call(name)

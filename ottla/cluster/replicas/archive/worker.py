@@ -83,7 +83,7 @@ def main() -> None:
             while (line := sys.stdin.buffer.readline()).endswith(b"\n"):
                 job = msgspec.json.decode(line, type=Job)
                 _send(Report(end=runner.run(_work(job, store, parent))))
-    except (ConnectionError, OrphanedError):
+    except ConnectionError, OrphanedError:
         os._exit(1)  # Python would try to flush the broken connection again.
 
 

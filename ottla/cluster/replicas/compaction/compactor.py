@@ -346,7 +346,7 @@ class Compactor:
                 )
             except DamagedLogError as error:
                 self._loop.call_soon_threadsafe(partition.damage_found, error)
-            except (OSError, StorageError):
+            except OSError, StorageError:
                 continue  # It was deleted meanwhile, or the next write or read gets the error.
             else:
                 if found is not None:

@@ -19,7 +19,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final, TypeAlias, get_args
+from typing import Any, Final, get_args
 
 from msgspec import Struct, convert, to_builtins
 
@@ -35,7 +35,7 @@ from ottla.storage.segment.damage import Damage
 GO_ON: Final = b"go on\n"
 NO_SPACE: Final = b"no space\n"
 
-Group: TypeAlias = tuple[SegmentToCompact, ...]
+type Group = tuple[SegmentToCompact, ...]
 
 
 class CompactionJob(Struct, frozen=True, kw_only=True, tag=True):
@@ -71,7 +71,7 @@ class ErasureJob(Struct, frozen=True, kw_only=True, tag=True):
     gives_way: bool
 
 
-Job: TypeAlias = CompactionJob | ErasureJob
+type Job = CompactionJob | ErasureJob
 
 
 class KeysRead(Struct, frozen=True, kw_only=True):
@@ -131,7 +131,7 @@ class DamageFound(Struct, frozen=True, kw_only=True):
         )
 
 
-Report: TypeAlias = (
+Report = (
     KeysRead | GroupCompacted | JobFinished | JobPostponed | JobStarved | JobFailed | DamageFound
 )
 _REPORTS: Final[Mapping[str, type[Report | SpaceRequest]]] = {

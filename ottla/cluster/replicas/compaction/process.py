@@ -47,7 +47,7 @@ may block it, and in the idle scheduling class it may wait seconds for a process
 class CompactionRunner(Protocol):
     """Does jobs, one at a time."""
 
-    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report]:
         """Yield the reports; the next one is asked for when a new segment is in use.
 
         ``ask`` is called on the event loop.
@@ -61,7 +61,7 @@ def bytes_read_by(pid: int) -> int | None:
     """Return how many bytes a process has read; ``None`` if the system does not count them."""
     try:
         return int(Path(f"/proc/{pid}/io").read_bytes().split()[1]) or None
-    except (OSError, IndexError, ValueError):
+    except OSError, IndexError, ValueError:
         return None
 
 
@@ -95,7 +95,7 @@ class CompactionProcess:
         self._gives_way = False
         """Whether the process was told to, which it cannot take back."""
 
-    async def run(self, job: Job, ask: AskForSpace = unlimited) -> AsyncGenerator[Report, None]:
+    async def run(self, job: Job, ask: AskForSpace = unlimited) -> AsyncGenerator[Report]:
         """See :class:`CompactionRunner`."""
         try:
             if self._gives_way and not job.gives_way:

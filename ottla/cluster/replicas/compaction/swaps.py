@@ -7,7 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.compaction.messages import Group
 from ottla.cluster.replicas.compaction.space import JobSpace
@@ -22,8 +22,6 @@ from ottla.storage.log.state import Swap
 
 SWAP_RETRY_MS: Final = 100
 """The pause before renaming files again after it failed for lack of space or of a descriptor."""
-
-Result = TypeVar("Result")
 
 
 class LogChangedError(Exception):
@@ -45,7 +43,7 @@ class SegmentSwaps:
         """Return whether this broker still has exactly this replica."""
         return self._hosted.partitions.get(partition.topic_partition) is partition
 
-    async def on_log_thread(self, work: Callable[[], Result]) -> Result:
+    async def on_log_thread[Result](self, work: Callable[[], Result]) -> Result:
         """Run ``work`` on the thread that truncates logs."""
         return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 

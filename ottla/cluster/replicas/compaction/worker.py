@@ -188,7 +188,7 @@ def main() -> None:
     parent = os.getppid()
     try:
         serve(sys.stdin.buffer, sys.stdout.buffer, is_orphaned=lambda: os.getppid() != parent)
-    except (ConnectionError, OrphanedError):
+    except ConnectionError, OrphanedError:
         sys.exit(1)
 
 

@@ -187,7 +187,7 @@ class ErasurePasses:
                             end_offset = report.offset
                         case JobPostponed() | JobFailed() | DamageFound():
                             raise self._failure(partition, plan, report, space)
-        except (LogChangedError, PassFailedError, StorageError):
+        except LogChangedError, PassFailedError, StorageError:
             await self._compactions.stop()
             await self._swaps.remove_unfinished(partition, space)
             raise

@@ -27,7 +27,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import IntEnum
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.partitions.damaged_files import DamagedFiles
 from ottla.cluster.replicas.partitions.disk_growth import DiskGrowth
@@ -56,7 +56,6 @@ DIRECTORY_STALLED: Final = Event("storage.directory_stalled", Severity.ERROR)
 DIRECTORY_RESPONDS: Final = Event("storage.directory_responds")
 TRANSIENT_ERROR: Final = Event("storage.transient_error", Severity.WARNING)
 
-Result = TypeVar("Result")
 
 Space = Callable[[], tuple[int, int]]
 """Returns the free and total bytes of a disk; raises :exc:`OSError` if they are unavailable."""
@@ -240,7 +239,7 @@ class DataDirectory:
             await self._stall_changed.wait()
         return self._stall
 
-    async def unless_stalled(self, work: asyncio.Future[Result]) -> Result:
+    async def unless_stalled[Result](self, work: asyncio.Future[Result]) -> Result:
         """Wait for ``work``; cancel it and raise :exc:`DiskStalledError` if the disk is stalled."""
         stalled = asyncio.ensure_future(self.wait_stalled())
         try:

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import OffsetNotAvailableError, OttlaError, RequestTimedOutError
@@ -27,8 +27,6 @@ ARCHIVE_COUNT_MAX_MS: Final = 1_000
 """The same for a count, which then becomes an upper bound."""
 
 _ATTEMPTS_MAX: Final = 5
-
-T = TypeVar("T")
 
 
 class Counted(NamedTuple):
@@ -157,7 +155,7 @@ class Lookups:
             archived.is_exact and local.is_exact,
         )
 
-    async def _local(self, offset: int, look_up: Callable[[Offset], T]) -> tuple[range, T]:
+    async def _local[T](self, offset: int, look_up: Callable[[Offset], T]) -> tuple[range, T]:
         """Search the log from ``offset``; also return the offsets that only the archive has."""
         partition, loop = self._partition, asyncio.get_running_loop()
         for _ in range(_ATTEMPTS_MAX):
@@ -178,7 +176,7 @@ class Lookups:
             f"{_ATTEMPTS_MAX} lookups; retry"
         )
 
-    async def _archived(self, look_up: Awaitable[T]) -> T:
+    async def _archived[T](self, look_up: Awaitable[T]) -> T:
         try:
             async with asyncio.timeout(ARCHIVE_LOOKUP_MAX_MS / 1000):
                 return await look_up

@@ -36,7 +36,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequenc
 from concurrent.futures import Executor
 from contextlib import suppress
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -91,8 +91,6 @@ RETENTION_AFTER_UPLOAD_MS: Final = 2_000
 
 ROUND_INTERVAL_MS: Final = 1_000
 """The resolution of all other intervals."""
-
-T = TypeVar("T")
 
 
 class Intervals(Struct, frozen=True, kw_only=True):
@@ -431,7 +429,7 @@ class Maintenance:
         if self._directory.take_unfinished():
             self._replicas.resume()
 
-    async def _on_log_thread(self, work: Callable[[], T]) -> T:
+    async def _on_log_thread[T](self, work: Callable[[], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 
 

@@ -23,7 +23,7 @@ import asyncio
 from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
 from itertools import count
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.ids import Offset, TopicPartition
@@ -58,9 +58,6 @@ class Watch:
     """Whether the partition has changed since :meth:`Watchlist.take` last cleared this flag."""
     has_company: bool
     """Whether the last commit that this watch saw was news for other watches too."""
-
-
-W = TypeVar("W", bound=Watch)
 
 
 class Readers:
@@ -166,7 +163,7 @@ class Readers:
             watch.watchlist.wake()
 
 
-class Watchlist(Generic[W]):
+class Watchlist[W: Watch]:
     """The watches of one reader. A watch joins the list by being put into :attr:`due`."""
 
     __slots__ = ("_readers", "_wait", "due", "is_woken")

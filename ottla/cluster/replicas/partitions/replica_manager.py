@@ -46,7 +46,7 @@ import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.data_directory import Use
@@ -111,8 +111,6 @@ CREATION_SLICE_S: Final = 0.1
 
 ROLES_SLICE_S: Final = 0.005
 """Roles change in long slices, because clients learn of new leaders only after the last one."""
-
-Result = TypeVar("Result")
 
 
 class ReplicaManager:
@@ -554,7 +552,7 @@ class ReplicaManager:
         self._log_thread.submit(forget)
         emit(REPAIRED, partition=topic_partition)
 
-    async def _on_log_thread(self, work: Callable[[], Result]) -> Result:
+    async def _on_log_thread[Result](self, work: Callable[[], Result]) -> Result:
         return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 
     # --- Adding partitions ---

@@ -18,7 +18,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -49,8 +49,6 @@ _UNCOMMITTED: Final = (
     "the leader lacks these records, so they were never acknowledged, unless its disk has lost "
     "synced data or was rolled back; in any other case, remove the directory"
 )
-
-T = TypeVar("T")
 
 
 class PlannedTruncation(Struct, frozen=True, kw_only=True):
@@ -144,7 +142,7 @@ class LogTruncator:
         except StorageError as error:
             return error
 
-    async def _on_log_thread(self, work: Callable[[], T]) -> T:
+    async def _on_log_thread[T](self, work: Callable[[], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._log_thread, work)
 
     def _truncate_all(self, truncations: Sequence[PlannedTruncation]) -> list[StorageError | None]:

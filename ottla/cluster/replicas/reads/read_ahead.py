@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Container
 from concurrent.futures import Executor
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct
 
@@ -36,7 +36,7 @@ READ_AHEAD_KEPT_MS: Final = 1_000
 not waiting for the broker.
 """
 
-_Place: TypeAlias = tuple[Partition, int]
+type _Place = tuple[Partition, int]
 
 
 class _Wanted(Struct):

@@ -31,7 +31,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -80,8 +80,6 @@ last of them. Compaction merges emptied segments, so there are rarely more than 
 
 SHARED_READS_BYTES_MAX: Final = 4 * MIB
 """Records that a broker keeps for further consumers at the same offsets."""
-
-T = TypeVar("T")
 
 
 class ReadLimits(Struct, frozen=True):
@@ -500,7 +498,7 @@ class ConsumerReader:
         read = read_log(cached_only=True)
         return read or await self._on_reader_thread(partition, partial(read_log, brief=True))
 
-    async def _on_reader_thread(self, partition: Partition, read: Callable[[], T]) -> T:
+    async def _on_reader_thread[T](self, partition: Partition, read: Callable[[], T]) -> T:
         reading = asyncio.get_running_loop().run_in_executor(self._readers, read)
         return await partition.directory.unless_stalled(reading)
 

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
-Handle: TypeAlias = Callable[[memoryview], bool]
+type Handle = Callable[[memoryview], bool]
 """Handles a message without waiting, or returns ``False`` to leave it to the receiving task."""
 
 

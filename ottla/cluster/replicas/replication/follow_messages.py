@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from struct import Struct
 from struct import error as StructError  # noqa: N812
-from typing import Final, TypeAlias
+from typing import Final
 
 from google.protobuf.message import DecodeError
 from msgspec.structs import astuple
@@ -40,10 +40,10 @@ _RECORDS_OF: Final = attrgetter("records")
 _PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | WITH_LENGTH
 _PROBE_TAG: Final = FollowResponse.PROBE_FIELD_NUMBER << 3
 
-Response: TypeAlias = list[Sent | FollowedPartition]
+type Response = list[Sent | FollowedPartition]
 """The protobuf messages are errors and divergences. They come first."""
 
-Acknowledgement: TypeAlias = tuple[int, int, Offset, Offset | None]
+type Acknowledgement = tuple[int, int, Offset, Offset | None]
 """The fields of ``ACKNOWLEDGEMENT`` as a tuple."""
 
 
@@ -112,7 +112,9 @@ def records_bytes(response: Response) -> int:
 
 def pack_acknowledgements(handles: Iterable[int], effects: Iterable[Acknowledge]) -> bytes:
     """Return ``packed_acknowledgements`` for partitions with these handles."""
-    return b"".join(map(ACKNOWLEDGEMENT.pack, handles, *zip(*map(astuple, effects), strict=True)))
+    return b"".join(
+        map(ACKNOWLEDGEMENT.pack, handles, *zip(*map(astuple, effects), strict=True), strict=False)
+    )
 
 
 def decode_request(message: Buffer) -> FollowRequest:

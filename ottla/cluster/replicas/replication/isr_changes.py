@@ -31,7 +31,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -59,7 +59,6 @@ from ottla.replication.leader import IsrRejected, ProposeIsr
 ISR_CHANGES_PER_REQUEST_MAX: Final = 1_000
 """ISR changes proposed to the controller at once. Each takes about 60 bytes and 20 microseconds."""
 
-Answer = TypeVar("Answer")
 
 REQUEST_TIMEOUT_MS: Final = 2_000
 """The timeout of one request. A majority of voters elects a new controller well within it."""

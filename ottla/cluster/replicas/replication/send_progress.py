@@ -13,7 +13,7 @@ leader rejects one, the partition is no longer sent.
 from __future__ import annotations
 
 import asyncio
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.recent_appends import RecentRead
@@ -41,7 +41,7 @@ MESSAGE_CHARACTERS_MAX: Final = 500
 
 _ZERO: Final = Offset(0)
 
-Read: TypeAlias = HeldBatches | RecentRead | LogRead
+type Read = HeldBatches | RecentRead | LogRead
 
 
 class PiecesToSend:

@@ -24,7 +24,7 @@ import sys
 from bisect import insort
 from collections import defaultdict, deque
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
@@ -33,7 +33,7 @@ from ottla.runtime.clock import Clock
 from ottla.runtime.deadline_timer import DeadlineTimer
 from ottla.runtime.purgatory import Done, Outcome
 
-_Waiter: TypeAlias = tuple[int, int, Done]
+type _Waiter = tuple[int, int, Done]
 """End offset, deadline and callback."""
 
 _END_OFFSET: Final = itemgetter(0)

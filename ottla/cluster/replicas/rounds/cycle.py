@@ -24,7 +24,7 @@ Rules for the shell
 from __future__ import annotations
 
 from enum import Enum
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -33,7 +33,6 @@ from ottla.model.errors import StorageError, TransientStorageError
 GATHER_MAX_S: Final = 0.003
 """How long a busy event loop may continue to append before a round begins."""
 
-_Log = TypeVar("_Log")
 
 # --- Inputs ---
 
@@ -52,7 +51,7 @@ class WriteFailed(Struct, frozen=True):
     error: StorageError
 
 
-WriteOutcome: TypeAlias = Written | JournalFull | WriteFailed
+type WriteOutcome = Written | JournalFull | WriteFailed
 
 # --- Effects ---
 
@@ -88,14 +87,14 @@ BETWEEN_WRITES: Final = (RoundState.IDLE, RoundState.GATHERING)
 """The states in which a round can begin."""
 
 
-class RoundCycle(Generic[_Log]):
+class RoundCycle[Log]:
     """The current round of one data directory, and the logs that wait for the next."""
 
     def __init__(self) -> None:
         self.state = RoundState.IDLE
-        self.gathered: dict[_Log, None] = {}
+        self.gathered: dict[Log, None] = {}
         """The logs of the next round."""
-        self.after_sync: dict[_Log, None] = {}
+        self.after_sync: dict[Log, None] = {}
         """Logs that wait for a running sync, after which the journal can continue them."""
         self.barriers = 0
         self._is_next_due = False
@@ -104,7 +103,7 @@ class RoundCycle(Generic[_Log]):
 
     # --- A round ---
 
-    def on_work(self, log: _Log | None = None) -> Gather | None:
+    def on_work(self, log: Log | None = None) -> Gather | None:
         """Make a round due: for ``log``, or else for an outgoing or incoming round."""
         if log is not None:
             self.gathered[log] = None
@@ -127,7 +126,7 @@ class RoundCycle(Generic[_Log]):
         """Whether :meth:`begin` is allowed. A barrier may have begun the round that was due."""
         return self.state in BETWEEN_WRITES and not self._is_stopped
 
-    def begin(self) -> dict[_Log, None]:
+    def begin(self) -> dict[Log, None]:
         """Return the gathered logs as those of a new round."""
         self.state, self._is_next_due = RoundState.IDLE, False
         gathered, self.gathered = self.gathered, {}
@@ -163,21 +162,21 @@ class RoundCycle(Generic[_Log]):
 
     # --- Syncs and barriers ---
 
-    def postpone(self, log: _Log) -> bool:
+    def postpone(self, log: Log) -> bool:
         """Let a log wait for its running syncs; return ``False`` if a barrier needs it now."""
         if self.barriers:
             return False
         self.after_sync[log] = None
         return True
 
-    def on_synced(self, log: _Log) -> Gather | None:
+    def on_synced(self, log: Log) -> Gather | None:
         """Record that all syncs of a log have returned."""
         if log not in self.after_sync:
             return None
         del self.after_sync[log]
         return self.on_work(log)
 
-    def enter_barrier(self) -> list[_Log]:
+    def enter_barrier(self) -> list[Log]:
         """Postpone no log until :meth:`leave_barrier`; return the postponed ones, to be synced."""
         self.barriers += 1
         postponed, self.after_sync = self.after_sync, {}

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.cluster.replicas.rounds.cycle import JournalFull, WriteFailed, WriteOutcome, Written
 from ottla.runtime.disk_waits import DiskWait
@@ -21,9 +21,9 @@ from ottla.storage.journal.journal import Journal
 GROW_AGAIN_S: Final = 10.0
 """The delay before the journal grows again, after the disk had no space for a file."""
 
-Receiver: TypeAlias = Callable[[WriteOutcome], None]
+type Receiver = Callable[[WriteOutcome], None]
 
-Job: TypeAlias = tuple[Callable[[], bool], Receiver] | None
+type Job = tuple[Callable[[], bool], Receiver] | None
 """Work that returns whether it wrote anything, and its receiver; or the request to stop."""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from struct import Struct
 from struct import error as StructError  # noqa: N812
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import Offset
@@ -21,7 +21,7 @@ from ottla.wire.varint import put_uvarint, read_uvarint
 ROUND_ROW: Final = Struct("<IIq")
 """Handle, generation, high watermark."""
 
-RoundRow: TypeAlias = tuple[int, int, Offset]
+type RoundRow = tuple[int, int, Offset]
 
 WITH_LENGTH: Final = 2
 """Protobuf's wire type of a field of bytes."""
@@ -63,6 +63,6 @@ def decode_round(message: Buffer) -> tuple[int, Iterator[RoundRow], memoryview]:
     body_at = _ROUND.size + count * ROUND_ROW.size
     if crc32c(content) != checksum or body_at > len(content):
         raise CorruptMessageError("the leader's round does not match its checksum")
-    # A copy: Python 3.11 can crash when it collects a cycle with such an iterator over a view.
+    # A copy: Python can crash when it collects a cycle with such an iterator over a view.
     table = bytes(content[_ROUND.size : body_at])
     return number, ROUND_ROW.iter_unpack(table), content[body_at:]

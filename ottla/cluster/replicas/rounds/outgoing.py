@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from math import inf
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.rounds.overlap import RoundOverlap, interval_s
 from ottla.model.ids import BrokerId
@@ -39,16 +39,14 @@ BUSY_SHARE: Final = 0.1
 WAITING_BYTES_MAX: Final = 1 * MIB
 """Bytes of appends that begin a round at once: a larger one would save nothing."""
 
-_Log = TypeVar("_Log")
 
-
-class OutgoingRounds(Generic[_Log]):
+class OutgoingRounds[Log]:
     """The appends of one data directory that wait for a round."""
 
     def __init__(self, overlap: RoundOverlap, writes_used_s: Callable[[], float]) -> None:
         """``writes_used_s`` returns the total time of all turns of writes."""
         self.overlap: Final = overlap
-        self.waiting: dict[_Log, None] = {}
+        self.waiting: dict[Log, None] = {}
         self.is_due = False
         self.is_overdue = False
         """Whether the journal has not taken a round that was due a whole wait ago."""
@@ -66,7 +64,7 @@ class OutgoingRounds(Generic[_Log]):
 
     # --- Appends ---
 
-    def add(self, log: _Log, awaited: frozenset[BrokerId], size_bytes: int, now_s: float) -> bool:
+    def add(self, log: Log, awaited: frozenset[BrokerId], size_bytes: int, now_s: float) -> bool:
         """Let an append wait for the next round; commits of ``log`` wait for ``awaited``."""
         if is_first := not self.waiting:
             self._wait(now_s)
@@ -83,11 +81,11 @@ class OutgoingRounds(Generic[_Log]):
             self.is_due = self._overlaps_at_s <= now_s
         return is_first or self.is_due
 
-    def forget(self, log: _Log) -> None:
+    def forget(self, log: Log) -> None:
         """Leave a log out of the next round."""
         self.waiting.pop(log, None)
 
-    def has_any(self, logs: Iterable[_Log]) -> bool:
+    def has_any(self, logs: Iterable[Log]) -> bool:
         """Return whether an append to one of ``logs`` waits for a round."""
         return not self.waiting.keys().isdisjoint(logs)
 
@@ -99,7 +97,7 @@ class OutgoingRounds(Generic[_Log]):
         is_small = self._waiting_bytes < WAITING_BYTES_MAX
         return self.is_due and is_small and self.overlap.is_worthwhile
 
-    def take(self) -> dict[_Log, None]:
+    def take(self) -> dict[Log, None]:
         """Return the logs of the next round, even if it is not due."""
         waiting, self.waiting = self.waiting, {}
         self._waiting_bytes, self.is_due, self.is_overdue = 0, False, False

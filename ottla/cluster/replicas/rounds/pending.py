@@ -8,12 +8,9 @@ is examined once.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class Pending(Generic[T]):
+class Pending[T]:
     """The partitions of one stream that have something to send."""
 
     __slots__ = ("members", "wake")

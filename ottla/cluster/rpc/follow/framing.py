@@ -22,14 +22,14 @@ from collections import deque
 from collections.abc import Sequence
 from enum import IntEnum
 from struct import Struct
-from typing import Final, TypeAlias
+from typing import Final
 
 import hpack
 
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, KIB, MIB
 
-Headers: TypeAlias = Sequence[tuple[str, str]]
-Bytes: TypeAlias = bytes | memoryview
+type Headers = Sequence[tuple[str, str]]
+type Bytes = bytes | memoryview
 
 CONTENT_TYPE: Final = "application/grpc"
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -225,7 +225,9 @@ class Framing:
             Setting.MAX_FRAME_SIZE: self._frame_bytes_max,
             Setting.MAX_HEADER_LIST_SIZE: GRPC_METADATA_BYTES_MAX,
         }
-        self._send_frame(SETTINGS, 0, 0, b"".join(map(_SETTING.pack, settings, settings.values())))
+        self._send_frame(
+            SETTINGS, 0, 0, b"".join(map(_SETTING.pack, settings, settings.values(), strict=False))
+        )
         self._send_frame(
             WINDOW_UPDATE, 0, 0, _NUMBER.pack(self._window_bytes - DEFAULT_WINDOW_BYTES)
         )

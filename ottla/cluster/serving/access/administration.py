@@ -7,7 +7,7 @@ exists or not, and a request that has its id does not learn its name.
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.admin import (
@@ -60,8 +60,6 @@ from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.cache import Cache, entry_bytes
 from ottla.security.access import AccessRules
-
-V = TypeVar("V")
 
 _VIEW_BYTES: Final = 600
 """A caller's view of the cluster, which shares its contents with the image."""
@@ -157,7 +155,7 @@ def may_create(authorizer: Authorizer, topic: str) -> bool:
     )
 
 
-def visible(
+def visible[V](
     authorizer: Authorizer, names: Sequence[str], found: Sequence[tuple[str, Result[V]]]
 ) -> list[tuple[str, Result[V]]]:
     """Return what was found, without what the caller may not see; ``names`` empty: all of it."""
@@ -224,7 +222,7 @@ class AuthorizedConfigsService:
             return resource, changes
         return resource, with_authors(self._authorizer, changes)
 
-    def _refusals(
+    def _refusals[V](
         self, operation: Operation, resources: Sequence[tuple[ConfigResource, Sequence[V]]]
     ) -> list[OttlaError | None]:
         return [
@@ -280,7 +278,7 @@ class _Visible(Mapping[str, TopicImage]):
         return sum(1 for _ in self)
 
 
-class _FindTopics(Protocol[V]):
+class _FindTopics[V](Protocol):
     async def __call__(
         self, names: Sequence[str], *, allow_auto_creation: bool
     ) -> list[tuple[str, Result[V]]]: ...
@@ -397,7 +395,7 @@ class AuthorizedClusterService:
         sees_all = self._authorizer.allows(Operation.DESCRIBE, CLUSTER)
         return replace(change, topics=topics, more_topics=change.more_topics if sees_all else 0)
 
-    async def _find(
+    async def _find[V](
         self, find: _FindTopics[V], names: Sequence[str], *, creates: bool
     ) -> list[tuple[str, Result[V]]]:
         """Look up the topics that the caller may see; each is created if it may create that one."""
@@ -437,7 +435,7 @@ class AuthorizedAdministrationService:
         self._authorizer.check(operation, CLUSTER)
         return self._inner
 
-    async def submit(self, request: TypedRequest[V]) -> V:
+    async def submit[V](self, request: TypedRequest[V]) -> V:
         return await self._check(operation_of(request)).submit(request)
 
     def describe_quorum(self) -> DescribedQuorum:

@@ -8,7 +8,7 @@ ten minutes or a change of the ACLs.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -30,9 +30,6 @@ from ottla.runtime.logging import DIAGNOSTICS_SILENCE_MS, Event, Severity, emit
 from ottla.runtime.memory import memory_budget
 from ottla.runtime.system_clock import SystemClock
 from ottla.security.access import AccessRules, is_reserved
-
-T = TypeVar("T")
-Part = TypeVar("Part")
 
 ERRORS: Final[Mapping[ResourceType, type[OttlaError]]] = {
     ResourceType.TOPIC: TopicAuthorizationError,
@@ -187,12 +184,14 @@ def record(event: Event, operation: Operation, resource: Resource) -> None:
     )
 
 
-def allowed(refusals: Sequence[OttlaError | None], parts: Sequence[Part]) -> list[Part]:
+def allowed[Part](refusals: Sequence[OttlaError | None], parts: Sequence[Part]) -> list[Part]:
     """Return the parts of a request that are not refused."""
     return [part for part, refusal in zip(parts, refusals, strict=True) if refusal is None]
 
 
-def merged(refusals: Sequence[OttlaError | None], results: Iterable[Result[T]]) -> list[Result[T]]:
+def merged[T](
+    refusals: Sequence[OttlaError | None], results: Iterable[Result[T]]
+) -> list[Result[T]]:
     """Return the results of all parts: the refusals, and in order what was done."""
     done = iter(results)
     return [next(done) if refusal is None else refusal for refusal in refusals]

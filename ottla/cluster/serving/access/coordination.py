@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.lists import Listed
@@ -54,9 +54,6 @@ from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
-T = TypeVar("T")
-Described = TypeVar("Described", ClassicGroupDescription, ConsumerGroupDescription)
-
 _NOT_ATTEMPTED: Final = OperationNotAttemptedError(
     "no partition was added, because another partition in the request was rejected"
 )
@@ -99,7 +96,7 @@ class AuthorizedGroupsService:
         self._authorizer.check(Operation.DESCRIBE, Resource(ResourceType.GROUP, group_id))
         return await self._inner.coordinator_of(group_id)
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         if isinstance(request, CommitOffsets) and request.transaction is not None:
             transactional_id = request.transaction.transactional_id
             self._authorizer.check(
@@ -148,7 +145,9 @@ class AuthorizedGroupsService:
         ]
         return replace(listed, entries=visible)
 
-    def _with_visible_topics(self, group: Described) -> Described:
+    def _with_visible_topics[Described: (ClassicGroupDescription, ConsumerGroupDescription)](
+        self, group: Described
+    ) -> Described:
         allows = self._authorizer.allows_topic
         visible = [name for name in group.topics if allows(Operation.DESCRIBE, name)]
         if len(visible) == len(group.topics):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import TypeVar
 
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -50,8 +49,6 @@ from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import Headers
 from ottla.security.access import Verdict
-
-Answer = TypeVar("Answer")
 
 
 class BrokerAccessService:
@@ -152,7 +149,7 @@ class BrokerAccessService:
         await self._wait_in_force()
         return results
 
-    async def _submit(self, request: TypedRequest[Answer]) -> Answer:
+    async def _submit[Answer](self, request: TypedRequest[Answer]) -> Answer:
         return await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
 
     async def _wait_in_force(self) -> None:

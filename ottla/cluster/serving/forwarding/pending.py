@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from msgspec import Struct, field
 
 from ottla.cluster.api.services import PartitionAppended
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.record.builder import EncodedRecord
-
-T = TypeVar("T")
 
 BATCH_RECORDS_MAX: Final = 2_000
 """Records in a shared batch, which is built in one piece, in about a millisecond."""
@@ -36,7 +34,7 @@ class Chunk(Struct):
     appended: PartitionAppended | None = None
 
 
-class PendingChunks(Generic[T]):
+class PendingChunks[T]:
     """One request. It fails with its first chunk that fails; its unsent chunks are then withdrawn.
 
     Cancelling its future withdraws them too.

@@ -20,7 +20,7 @@ from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
 from random import Random
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -56,8 +56,6 @@ RUNS_MAX: Final = 64
 
 REPEATED_DAMAGE_MS: Final = 60_000
 """Damage this soon after a rebuild counts as a failure, which is reported and delays the next."""
-
-T = TypeVar("T")
 
 
 class IndexContext(Struct, frozen=True, kw_only=True):
@@ -214,7 +212,7 @@ class KeyIndex:
         self._failures.clear()
         self._announce()
 
-    async def _query(self, ask: Callable[[IndexStore], Awaitable[T]]) -> T:
+    async def _query[T](self, ask: Callable[[IndexStore], Awaitable[T]]) -> T:
         store = self._store
         await self.reach(0)
         if self._may_miss_tombstones:
@@ -397,7 +395,7 @@ class KeyIndex:
                 entries_max=self._context.sizes.flush_entries // 4 + 1,
                 readers=self._context.readers,
             )
-        except (OttlaError, ValueError):  # the latter from a file that has been closed
+        except OttlaError, ValueError:  # the latter from a file that has been closed
             if self._has_log and log.cuts == cuts and start >= log.log_start_offset:
                 raise
             return

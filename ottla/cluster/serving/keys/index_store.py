@@ -19,7 +19,7 @@ from concurrent.futures import Executor
 from functools import partial
 from itertools import islice
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.partitions.spare_space import Claim, SpareSpace
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
@@ -43,8 +43,6 @@ WRITE_AHEAD_BYTES: Final = 3 * MIB
 
 BORROWED_BYTES_MAX: Final = 8 * MIB
 """A merge up to this size may borrow like a flush, which stops if there are too many runs."""
-
-T = TypeVar("T")
 
 
 class IndexStore:
@@ -240,7 +238,7 @@ class IndexStore:
         run_id = self._random.randbytes(RUN_ID_BYTES)
         return RunBuilder(run_id, block_entries=self._sizes.block_entries)
 
-    async def _on_thread(self, work: Callable[[], T]) -> T:
+    async def _on_thread[T](self, work: Callable[[], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
 

@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Awaitable, Callable, Generator, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import CorruptMessageError, OffsetOutOfRangeError
@@ -29,8 +29,6 @@ from ottla.storage.segment.damage import DamagedLogError
 
 SMALL_BATCH_BYTES: Final = 1 * KIB
 """The first read for one record. A larger one would verify many batches in vain."""
-
-T = TypeVar("T")
 
 
 class RecordReader:
@@ -82,7 +80,7 @@ class RecordReader:
         )
         return await self.decode(batch, partial(picking_records, header, offsets[first:end]))
 
-    async def read(
+    async def read[T](
         self,
         partition: Partition,
         offset: int,
@@ -108,7 +106,7 @@ class RecordReader:
                 partition.damage_found(error)
             raise
 
-    async def decode(
+    async def decode[T](
         self, batch: RecordBatch, steps: Callable[[bytes], Generator[None, None, T]]
     ) -> T:
         """Return the result of ``steps`` for the decompressed records of ``batch``."""

@@ -7,7 +7,7 @@ carry the same batch, with its publisher and number, so a leader appends it at m
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.keys import KeyLeader, KeyPartition
@@ -26,8 +26,6 @@ from ottla.model.image import TopicImage
 from ottla.model.keys import AppendAttempts, conflict
 from ottla.record.records import Record
 from ottla.runtime.scheduler import Work, scheduled
-
-T = TypeVar("T")
 
 LAST_WORD_MS: Final = 500
 """A leader's response is awaited this long after its timeout, because it names the cause."""
@@ -50,7 +48,7 @@ class LeaderCalls:
         }
         self.for_other_brokers: Final[Handlers] = dict.fromkeys(self._methods, self._scheduled)
 
-    async def call(self, call: calls.Call[T]) -> T:
+    async def call[T](self, call: calls.Call[T]) -> T:
         """See :class:`~ottla.cluster.serving.subscribe.calls.Link`."""
         return cast("T", await self._methods[type(call)](call))
 
@@ -107,7 +105,7 @@ class KeyRouter:
         self._peers = peers
         self._local = local
 
-    async def call(
+    async def call[T](
         self,
         topic: TopicImage,
         partition: int,

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import islice
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -79,8 +79,6 @@ from ottla.runtime.busy_time import measured
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.scheduler import Work, start_scheduled
 
-T = TypeVar("T")
-
 CALL_MEMORY_BYTES: Final = 8 * KIB
 """The task, frames and timers of one call to a leader."""
 
@@ -90,7 +88,7 @@ LISTING_MEMORY_BYTES: Final = 4 * KEY_RESPONSE_BYTES_MAX
 LATE_SHARE: Final = 0.25
 """The share of its timeout that is left when a read omits the partitions that have not replied."""
 
-_Replies: TypeAlias = dict[int, calls.KeyRecords]
+_Replies = dict[int, calls.KeyRecords]
 """The reply of each partition."""
 
 
@@ -156,7 +154,7 @@ class BrokerKeysService:
 
     # --- Every request ---
 
-    async def _admitted(
+    async def _admitted[T](
         self,
         kind: str,
         asked: KeyTopic,
@@ -196,7 +194,7 @@ class BrokerKeysService:
         if append is None or append.conditions:
             access.check(Operation.READ, resource)
 
-    def _measured(self, work: Awaitable[T]) -> Awaitable[T]:
+    def _measured[T](self, work: Awaitable[T]) -> Awaitable[T]:
         quotas = self._host.quotas
         rate = quotas.time_rate(*caller_names()) if quotas.has_quotas else None
         return work if rate is None else measured(work, rate.spend)
@@ -349,7 +347,7 @@ class BrokerKeysService:
     async def _response(self, asked: KeyTopic, read: Callable[[], Awaitable[_Replies]]) -> _Replies:
         return await self._sized(asked, read, _response_bytes)
 
-    async def _sized(
+    async def _sized[T](
         self, asked: KeyTopic, read: Callable[[], Awaitable[T]], size_of: Callable[[T], int]
     ) -> T:
         """Read, reserve the memory of the result, and wait for the caller's quota."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from ottla.cluster.api.publish import Publication, Published
 from ottla.cluster.serving.forwarding.pending import PendingChunks
@@ -22,7 +22,7 @@ STREAM_BYTES_MAX: Final = 2 * MIB
 STREAM_REQUESTS_MAX: Final = 2_000
 """A stream waits while this many bytes or requests are unacknowledged."""
 
-Prepared: TypeAlias = Callable[[], PendingChunks[Published]]
+type Prepared = Callable[[], PendingChunks[Published]]
 """Sends a request that has passed all checks."""
 
 

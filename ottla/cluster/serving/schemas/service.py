@@ -21,7 +21,7 @@ from collections.abc import (
 )
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 from uuid import UUID
 from weakref import WeakValueDictionary
 
@@ -63,8 +63,6 @@ from ottla.schemas.model import (
     SchemaChecker,
     SchemaType,
 )
-
-T = TypeVar("T")
 
 CHANGE_TIMEOUT_MS: Final = 10_000
 """How long the controller has for a change: several elections."""
@@ -255,7 +253,7 @@ class BrokerSchemaService:
 
         return await self._read(checked)
 
-    async def _read(self, read: Callable[[Registry], Awaitable[T]]) -> T:
+    async def _read[T](self, read: Callable[[Registry], Awaitable[T]]) -> T:
         """Read the latest state or, without a controller, an older one; but reject by no older."""
         if not await self._catch_up.attempt():
             try:

@@ -13,7 +13,7 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import Executor
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from ottla.cluster.api.admin import DescribedQuorum
 from ottla.cluster.api.admin_requests import operation_of
@@ -50,8 +50,6 @@ from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
-
-Answer = TypeVar("Answer")
 
 VOTER_CHANGE_TIMEOUT_MS: Final = 15_000
 """Enough for an election, and for a new voter to receive a large snapshot."""
@@ -132,7 +130,7 @@ class BrokerAdministrationService:
         self._measure = measure
         self._workers = workers
 
-    async def submit(self, request: TypedRequest[Answer]) -> Answer:
+    async def submit[Answer](self, request: TypedRequest[Answer]) -> Answer:
         operation_of(request)  # rejects the requests that only brokers may send
         answer = await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
         if isinstance(request, SetDemotion):

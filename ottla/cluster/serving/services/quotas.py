@@ -25,7 +25,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import ClientByteRate, ClientRate
@@ -51,8 +51,6 @@ from ottla.security.peer import spellings_of
 _MICROSECONDS_PER_PERCENT: Final = 10_000
 """The microseconds in one percent of a second."""
 
-K = TypeVar("K")
-V = TypeVar("V")
 Quotas = Mapping[QuotaEntity, Mapping[str, float]]
 
 
@@ -138,7 +136,7 @@ class _KnownQuotas:
         return None
 
 
-def _put(items: dict[K, V], key: K, value: V | None) -> None:
+def _put[K, V](items: dict[K, V], key: K, value: V | None) -> None:
     if value is None:
         items.pop(key, None)
     else:

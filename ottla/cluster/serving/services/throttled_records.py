@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.access import CALLER, CLIENT_ID
 from ottla.cluster.api.services import (
@@ -32,8 +32,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.runtime.busy_time import measured
 from ottla.storage.log.producer_state import ProducerEntry
-
-T = TypeVar("T")
 
 _USER: Final = "User:"
 
@@ -187,5 +185,5 @@ def _wait_ms(rates: Iterable[ClientRate | ClientByteRate]) -> int:
     return max((rate.wait_ms() for rate in rates), default=0)
 
 
-async def _timed(awaitable: Awaitable[T], rate: ClientRate | None) -> T:
+async def _timed[T](awaitable: Awaitable[T], rate: ClientRate | None) -> T:
     return await (awaitable if rate is None else measured(awaitable, rate.spend))

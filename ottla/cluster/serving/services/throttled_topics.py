@@ -7,7 +7,6 @@ quota nothing is done, and the error says how long to wait.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import TypeVar
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import QuotasService, TopicDescription, TopicsService
@@ -16,9 +15,6 @@ from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.model.errors import InvalidTopicError, OttlaError, Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicId
 from ottla.model.topic_names import SCHEDULED_RECORDS
-
-Wanted = TypeVar("Wanted")
-Done = TypeVar("Done")
 
 
 class ThrottledTopicsService:
@@ -80,7 +76,7 @@ class ThrottledTopicsService:
     ) -> list[tuple[str, Result[TopicDescription]]]:
         return self._inner.describe_topics(names, include_internal=include_internal)
 
-    def _refusals(
+    def _refusals[Wanted](
         self, topics: Sequence[Wanted], count: Callable[[Wanted], int]
     ) -> list[ThrottlingQuotaExceededError | None]:
         """Return for each change why it comes too soon, and take note of the others."""
@@ -121,7 +117,7 @@ def _partitions_of_new(topic: NewTopic) -> int:
     return len(topic.assignments) or topic.partitions or 1
 
 
-def _both(
+def _both[Wanted](
     topics: Sequence[Wanted], refusals: Sequence[OttlaError | None]
 ) -> Iterator[tuple[Wanted, OttlaError | None]]:
     return zip(topics, refusals or [None] * len(topics), strict=True)

@@ -7,7 +7,7 @@ causes no traffic between brokers. Requests by key reach their leaders in the sa
 
 from __future__ import annotations
 
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct
 
@@ -17,9 +17,6 @@ from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcquiredRange
 from ottla.record.records import Record
 
-Reply_co = TypeVar("Reply_co", covariant=True)
-T = TypeVar("T")
-
 CALL_TIMEOUT_MS: Final = 10_000
 """For a response, in addition to a call's own wait. A commit takes five seconds at most."""
 
@@ -27,7 +24,7 @@ CALL_WAIT_MAX_MS: Final = 300_000
 """A call that waits for a change returns after about this time, and is repeated."""
 
 
-class Call(Struct, Generic[Reply_co], frozen=True):
+class Call[Reply_co](Struct, frozen=True):
     """A request, by the type of its reply."""
 
     @property
@@ -43,7 +40,7 @@ class Link(Protocol):
     def has_ended(self) -> bool:
         """Whether the session is over, and with it the locks that it held."""
 
-    async def call(self, call: Call[T]) -> T:
+    async def call[T](self, call: Call[T]) -> T:
         """Return the reply; raise the target's error, or a retriable one if the link has ended."""
 
 

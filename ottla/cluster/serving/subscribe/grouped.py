@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, NamedTuple
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.subscribe import (
     ACK_IDS_MAX,
@@ -20,7 +20,7 @@ from ottla.cluster.api.subscribe import (
     SubscribeRequest,
 )
 from ottla.cluster.serving.subscribe.calls import Leave, Member
-from ottla.cluster.serving.subscribe.ledger import Lane, Ledger, Run
+from ottla.cluster.serving.subscribe.ledger import Ledger, Run
 from ottla.cluster.serving.subscribe.options import Outcome, outcomes_by_subscription
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared
 from ottla.model.errors import (
@@ -47,7 +47,7 @@ class Identity(NamedTuple):
     member_id: str
 
 
-class GroupSubscription(BaseSubscription, Generic[Lane]):
+class GroupSubscription[Lane: Hashable](BaseSubscription):
     """A member of a group."""
 
     def __init__(

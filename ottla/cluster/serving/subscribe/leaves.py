@@ -10,7 +10,7 @@ A static member's temporary leave is not forwarded, because the new coordinator 
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.lists import Listed
@@ -35,8 +35,6 @@ from ottla.wire.schema import NO_UUID
 FORWARD_TIMEOUT_MS: Final = 2_000
 """Longer than the new coordinator needs to learn of its role, and less than clients wait."""
 
-T = TypeVar("T")
-
 
 class LeaveForwarding:
     """A ``GroupsService`` that adds this to another one, after access control."""
@@ -55,7 +53,7 @@ class LeaveForwarding:
     async def list_groups(self, which: ListGroups) -> Listed[GroupListing]:
         return await self._inner.list_groups(which)
 
-    async def submit(self, request: GroupRequest[T]) -> T:
+    async def submit[T](self, request: GroupRequest[T]) -> T:
         try:
             return await self._inner.submit(request)
         except NotCoordinatorError:

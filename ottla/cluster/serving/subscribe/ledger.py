@@ -17,11 +17,9 @@ import sys
 from bisect import bisect_right, insort
 from collections.abc import Callable, Hashable, Sequence
 from operator import attrgetter, itemgetter
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from ottla.record.records import Record
-
-Lane = TypeVar("Lane", bound=Hashable)
 
 EXPIRED_RANGES_MAX: Final = 1_000
 """Ranges of expired numbers that are kept apart. All numbers before them count as expired."""
@@ -29,7 +27,7 @@ EXPIRED_RANGES_MAX: Final = 1_000
 _END_NUMBER: Final = attrgetter("end_number")
 
 
-class Run(NamedTuple, Generic[Lane]):
+class Run[Lane: Hashable](NamedTuple):
     """Records with consecutive numbers and consecutive offsets."""
 
     first_number: int
@@ -79,7 +77,7 @@ class LedgerBudget:
         self._waiting.pop(wake, None)
 
 
-class Ledger(Generic[Lane]):
+class Ledger[Lane: Hashable]:
     """One subscription's unacknowledged records, at most ``window`` of them."""
 
     def __init__(

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.subscribe import (
     Acknowledgements,
@@ -28,8 +28,6 @@ from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.record.subscription_ids import EARLIEST_OFFSET
-
-T = TypeVar("T")
 
 COMMIT_INTERVAL_MS: Final = 100
 """Acknowledgements are collected for this long, unless a client or another member waits."""
@@ -73,7 +71,7 @@ class OrderedSubscription(GroupSubscription[int]):
 
     # --- Membership ---
 
-    async def _call(self, call: calls.Call[T]) -> T:
+    async def _call[T](self, call: calls.Call[T]) -> T:
         return await self._shared.peers.at_coordinator(self.request.group, call)
 
     async def _be_member(self) -> None:

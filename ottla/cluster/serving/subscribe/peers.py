@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -21,8 +21,6 @@ from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.clock import Clock
 
-T = TypeVar("T")
-
 RETRY_BACKOFF_MIN_MS: Final = 20
 RETRY_BACKOFF_MAX_MS: Final = 500
 """A new leader is found within this time after it is in the metadata."""
@@ -36,7 +34,7 @@ def new_backoff() -> Backoff:
     return Backoff(RETRY_BACKOFF_MIN_MS, RETRY_BACKOFF_MAX_MS)
 
 
-async def timed(link: Link, call: Call[T], timeout_ms: int = CALL_TIMEOUT_MS) -> T:
+async def timed[T](link: Link, call: Call[T], timeout_ms: int = CALL_TIMEOUT_MS) -> T:
     """Make one attempt; raise :exc:`RequestTimedOutError` if there is no reply in time."""
     timeout_ms += call.wait_ms
     try:
@@ -84,7 +82,7 @@ class Peers:
         archive = None if partition is None else partition.archive
         return archive is not None and not archive.is_empty and offset < archive.end_offset
 
-    async def at_leader(self, topic_partition: TopicPartition, call: Call[T]) -> T:
+    async def at_leader[T](self, topic_partition: TopicPartition, call: Call[T]) -> T:
         """Call a partition's leader; raises as :meth:`retried`."""
         return await self.retried(
             lambda: timed(self.link_to(self.leader_of(topic_partition)), call),
@@ -92,7 +90,7 @@ class Peers:
             is_final=lambda error: self.is_archive_failure(error, topic_partition),
         )
 
-    async def at_coordinator(self, group_id: str, call: Call[T]) -> T:
+    async def at_coordinator[T](self, group_id: str, call: Call[T]) -> T:
         """Call a group's coordinator; raises as :meth:`retried`."""
 
         async def attempt() -> T:
@@ -100,7 +98,7 @@ class Peers:
 
         return await self.retried(attempt, f"the coordinator of group {group_id!r}")
 
-    async def retried(
+    async def retried[T](
         self,
         attempt: Callable[[], Awaitable[T]],
         target: str,

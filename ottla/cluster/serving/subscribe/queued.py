@@ -94,7 +94,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
             try:
                 stay = calls.StayShared(self.member)
                 epoch = (await self._shared.peers.at_coordinator(self.request.group, stay)).epoch
-            except (UnknownMemberIdError, FencedMemberEpochError):
+            except UnknownMemberIdError, FencedMemberEpochError:
                 epoch = 0
                 await new_backoff().pause()
             self.member = replace(self.member, epoch=epoch)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.gate import Gate
@@ -38,8 +38,6 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, KIB
 from ottla.record.subscription_ids import EARLIEST_OFFSET
 from ottla.runtime.scheduler import Work, turn
-
-T = TypeVar("T")
 
 Handlers = dict[type[calls.Call[Any]], Callable[[Any], Awaitable[object]]]
 
@@ -87,7 +85,7 @@ class RelaySession:
         """A broker's link to itself lasts as long as the broker."""
         return False
 
-    async def call(self, call: calls.Call[T]) -> T:
+    async def call[T](self, call: calls.Call[T]) -> T:
         """See :class:`~ottla.cluster.serving.subscribe.calls.Link`."""
         if not isinstance(call, calls.CloseShare):
             self._gate.check()

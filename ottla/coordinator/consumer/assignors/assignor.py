@@ -7,7 +7,6 @@ members' previous target assignments; a sticky assignor starts from those.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -26,7 +25,7 @@ class MemberToAssign(Struct, frozen=True, kw_only=True):
     """What it was to have until now; may have topics and partitions that are no more."""
 
 
-Assignor: TypeAlias = Callable[
+type Assignor = Callable[
     [Mapping[str, MemberToAssign], Mapping[TopicId, int]], dict[str, dict[TopicId, frozenset[int]]]
 ]
 """Divides the partitions (so many of each topic that a member subscribes to) among members."""

@@ -36,7 +36,7 @@ class _OmitsArchive(Holdings):
 
 
 class _ErasesAllKeys(SimulatedCompactions):
-    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report, None]:
+    def run(self, job: Job, ask: AskForSpace) -> AsyncGenerator[Report]:
         if isinstance(job, ErasureJob):
             erasures = tuple(replace(each, key_digests=b"") for each in job.erasures.erasures)
             job = replace(job, erasures=replace(job.erasures, erasures=erasures))

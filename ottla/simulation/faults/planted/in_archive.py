@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.coordination.delivery.retention import QueueRetention
@@ -23,8 +23,6 @@ from ottla.simulation.workloads.backlogs import BacklogWorkload
 from ottla.simulation.workloads.clients.share_workers import GROUP
 from ottla.simulation.workloads.queue_workload import QueueWorkload
 
-Answer = TypeVar("Answer")
-
 
 class _DeletesBeforeTheCommit(Archiver):
     async def _submit(
@@ -35,7 +33,7 @@ class _DeletesBeforeTheCommit(Archiver):
 
 
 class _AcceptsOldEpochs(Controller):
-    def decide(self, request: TypedRequest[Answer], now_ms: int) -> Decision[Answer]:
+    def decide[Answer](self, request: TypedRequest[Answer], now_ms: int) -> Decision[Answer]:
         image = self._machine.state.image
         if isinstance(request, ChangeArchive) and request.topic_id in image.topic_names:
             partition = image.topics[image.topic_names[request.topic_id]].partitions[

@@ -95,7 +95,8 @@ class AcknowledgesBeforeSync(PartitionFollower):
     """Acknowledges records when they are in the page cache."""
 
     def __init__(self, **arguments: Any) -> None:  # noqa: ANN401 -- passed through
-        super().__init__(**arguments | {"write_caching": True})
+        arguments["write_caching"] = True
+        super().__init__(**arguments)
 
 
 class ForgetsItsVote(RaftEngine):

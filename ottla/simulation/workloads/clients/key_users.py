@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from ottla.client import ConsumerRecord, KeyRecord, Keys
 from ottla.client.keys.session import ATTEMPT_MAX_MS
@@ -53,8 +53,6 @@ EVIDENCE: Final = (
     "awaited changes",
 )
 """A history that lacks any of these proves too little."""
-
-OperationT = TypeVar("OperationT", bound=Operation)
 
 
 def record_of(change: Change) -> tuple[bytes, bytes | None, list[tuple[str, bytes]]]:
@@ -132,7 +130,9 @@ class Recorder:
                 operation.start_max = self._log_start(partition)[1]
         return history
 
-    def _add(self, key: str, call: Timed, operation: OperationT) -> OperationT:
+    def _add[OperationT: Operation](
+        self, key: str, call: Timed, operation: OperationT
+    ) -> OperationT:
         operation.called, operation.start_min = call.called, call.start_min
         self.histories[self.partition_of[key]].operations.append(operation)
         return operation

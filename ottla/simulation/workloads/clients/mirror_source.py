@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from ottla.client.admin.admin import Admin
 from ottla.client.group_offsets import OffsetAndMetadata
@@ -44,8 +44,6 @@ COPIED_GROUP: Final = "at-copy"
 
 FETCH_BYTES: Final = (300, 4_000)
 FETCH_WAIT_MS: Final = 400
-
-T = TypeVar("T")
 
 
 def copy_of(partition: TopicPartition) -> TopicPartition:
@@ -140,7 +138,7 @@ class SimulatedSource:
         """Tell the invariants that the mirror may delete what the source has deleted."""
         self._plan.invariants.ledger(place.partition).deleted(Offset(bounds.start))
 
-    async def _ask(self, place: Place, of: Callable[[Services], Awaitable[T]]) -> Result[T]:
+    async def _ask[T](self, place: Place, of: Callable[[Services], Awaitable[T]]) -> Result[T]:
         response = None if place.leader < 0 else await self._client.ask(place.leader, Ask(of))
         if response is None:
             return RequestTimedOutError(f"the leader of {_original(place)} does not respond")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from uuid import UUID
 
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -56,8 +56,6 @@ SESSION_TIMEOUT_MS = 3_000
 BALANCE_INTERVAL_MS = 300_000
 LONG_MS = 10_000
 JUMP_DELAY_MS = 60_000
-
-T = TypeVar("T")
 
 
 class VirtualClock:
@@ -428,7 +426,7 @@ class Cluster:
     """What a task of a broker may end with."""
 
 
-def with_cluster(
+def with_cluster[T](
     scenario: Callable[[Cluster], Coroutine[Any, Any, T]], *, brokers: int = 3, **options: Any
 ) -> T:
     """Run a scenario on a fresh cluster, in virtual time."""

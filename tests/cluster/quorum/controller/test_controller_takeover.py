@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import pytest
 
@@ -24,8 +24,6 @@ from ottla.simulation.loop import let_pass
 from tests.cluster.quorum.controller.control_plane import ME, TIMEOUT_MS, control_plane, create
 from tests.cluster.quorum.controller.controllers import Cluster, eventually, with_cluster
 from tests.controller.metadata import CLUSTER_ID
-
-Answer = TypeVar("Answer")
 
 # --- Taking over ------------------------------------------------------------------------
 
@@ -164,7 +162,7 @@ class LargeDecisions:
     def __init__(self, machine: MetadataStateMachine) -> None:
         self._machine = machine
 
-    def decide(self, request: TypedRequest[Answer], now_ms: int) -> Decision[Answer]:
+    def decide[Answer](self, request: TypedRequest[Answer], now_ms: int) -> Decision[Answer]:
         del request, now_ms
         state = self._machine.state
         topic = state.image.topics["web"]

@@ -76,7 +76,7 @@ class GrpcioFollower:
                 await asyncio.wait([earlier])
             try:
                 await self.grpcio.write(message)
-            except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+            except grpc.aio.AioRpcError, asyncio.InvalidStateError:
                 return  # reading raises the status
 
         self._written = asyncio.create_task(write(self._written))

@@ -37,7 +37,7 @@ async def test_each_append_of_several_groups_gets_the_offsets_of_its_own_records
     keys = [b"%d" % each for each in range(2 * MEMBERS_MAX + 1)]
     sent = [request((key, b"first"), (key, bytes(500) + key)) for key in keys]
 
-    results = await outcomes(*map(node.append, sent, [{key: ABSENT} for key in keys]))
+    results = await outcomes(*map(node.append, sent, [{key: ABSENT} for key in keys], strict=False))
 
     for key, (offset, _) in zip(keys, results, strict=True):
         assert await node.get(key) == (offset + 1, bytes(500) + key)
