@@ -74,6 +74,12 @@ class Machine:
                 f"the service cannot read {self._python}, which is in a home directory; install "
                 "Ottla in /opt/ottla"
             )
+        if (interpreter := os.path.realpath(self._python)).startswith(_HIDDEN_FROM_THE_UNIT):
+            raise CommandError(
+                f"the service cannot read the interpreter {interpreter}, which is in a home "
+                "directory; install Python elsewhere, as docs/servers.md describes, and create "
+                "Ottla's virtual environment again with it"
+            )
 
     def now_ms(self) -> int:
         """Return the time since 1970."""
