@@ -17,7 +17,7 @@ from tests.deploy.site import Site, build_image
 @pytest.fixture(scope="session")
 def image(tmp_path_factory):
     need_namespaces()
-    need("apt-get", "systemctl", "systemd-analyze")
+    need("apt-get", "micromamba", "systemctl", "systemd-analyze")
     return build_image(tmp_path_factory.mktemp("image"))
 
 

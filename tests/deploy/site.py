@@ -23,18 +23,19 @@ HOME = "/var/admin"
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 AS_ADMIN = f"setpriv --reuid=admin --regid=admin --init-groups env -C {HOME} HOME={HOME}".split()
 
-# A private /run keeps the packages' scripts away from the real systemd. As on a plain Debian,
-# Python lacks venv until the manual's commands install it.
+# A private /run keeps the packages' scripts away from the real systemd. The distribution's Python
+# runs the latest release.
 PACKAGES = """
 cat /etc/resolv.conf > resolv.conf; cp --remove-destination resolv.conf /etc/resolv.conf
 mount -t tmpfs tmpfs /run
 printf '#!/bin/sh\\nexit 101' | install /dev/stdin /usr/sbin/policy-rc.d
-install="apt-get install -y -qq --no-install-recommends openssh-server sudo faketime python3"
+install="apt-get install -y -qq --no-install-recommends openssh-server sudo faketime python3-venv"
 $install || { apt-get update -qq; $install; }
-apt-get purge -y -qq '^python3.*-venv$'
 """
 LOGIN = f"""
 rm -rf /opt/ottla /etc/ottla /var/lib/ottla /usr/local/bin/ottla /etc/ssh/* /etc/sudoers.d/*
+rm -rf /opt/python3.14 /usr/local/bin/python3.14
+cp "$(which micromamba)" .; install micromamba /usr/local/bin
 userdel --force admin 2> /dev/null || true
 useradd --home-dir {HOME} --shell /bin/bash --password '*' --user-group admin
 echo 'admin ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/admin
@@ -57,9 +58,12 @@ Restart=always
 EOF
 ln -s ../sshd.service /etc/systemd/system/multi-user.target.wants/
 """
-# The servers have no route out, so an upgrade finds its build tool here.
-OFFLINE = """
-/opt/ottla/bin/pip download -q --dest /opt/offline setuptools
+# The servers have no route out, so an upgrade finds its packages in /opt/offline.
+RELEASE = """
+/opt/ottla/bin/pip wheel -q --wheel-dir /opt/offline setuptools './clone[buckets,schemas]'
+rm /opt/offline/ottla-*
+/usr/bin/python3 -m venv --clear /opt/ottla
+/opt/ottla/bin/pip install -q '/var/release[buckets,schemas]'
 printf '[global]\\nno-index = true\\nfind-links = /opt/offline\\n' > /etc/pip.conf
 """
 
@@ -70,9 +74,9 @@ def installation():
 
 
 def upgrade():
-    """Return the one of those commands that an upgrade repeats."""
-    (line,) = (each for each in installation().splitlines() if "[buckets" in each)
-    return line
+    """Return the commands that replace the latest release and its Python."""
+    (removal,) = pages.blocks("upgrading.md", "Python 3.14")
+    return removal + installation()
 
 
 def build_image(directory):
@@ -86,8 +90,8 @@ def build_image(directory):
         download(image.enter, PACKAGES, DEBIAN_FRONTEND="noninteractive")
         systemd.remove_units(image)
         image.run(LOGIN)
-        download([*image.enter, *AS_ADMIN], installation())
-        download(image.enter, OFFLINE)
+        (python,) = pages.blocks("servers.md", "Get Python")
+        download([*image.enter, *AS_ADMIN], python + installation())
     return image
 
 
@@ -97,9 +101,9 @@ def build_image_of_release(directory, image, release):
     archive = directory / "release.tar"
     if run(f"git archive -o {archive} {release.commit} {files}", cwd=ROOT, check=False).returncode:
         pytest.skip(f"Ottla {release} is commit {release.commit}, which is not in this clone")
-    with closing(Machine(directory, "localhost", image=image)) as older:
-        older.run(f"mkdir /var/release; tar xf {archive} -C /var/release")
-        older.run("env -i /opt/ottla/bin/pip install -q /var/release")
+    with closing(Machine(directory, "localhost", image=image, isolated=False)) as older:
+        older.run(f"mkdir /var/release; tar xf {archive} -C /var/release; cp -r {HOME} clone")
+        download(older.enter, RELEASE)
     return older
 
 
