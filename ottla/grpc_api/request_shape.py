@@ -98,7 +98,7 @@ def _shape(message: Descriptor, *, is_publish: bool) -> Shape:
         if is_publish:
             items_max, error = _LISTS_OF_PUBLISH.get(field.name, (items_max, error))
         inner, is_text = field.message_type, field.type == FieldDescriptor.TYPE_STRING
-        if (is_list := _is_list(field)) or is_text or inner is not None:
+        if (is_list := field.is_repeated) or is_text or inner is not None:
             shape[field.number] = _Field(
                 field.name,
                 items_max if is_list else 0,
@@ -108,12 +108,6 @@ def _shape(message: Descriptor, *, is_publish: bool) -> Shape:
                 None if inner is None else _shape(inner, is_publish=is_publish),
             )
     return shape
-
-
-def _is_list(field: FieldDescriptor) -> bool:
-    if hasattr(field, "is_repeated"):
-        return bool(field.is_repeated)
-    return bool(getattr(field, "label", None) == FieldDescriptor.LABEL_REPEATED)  # Older protobuf.
 
 
 async def parsed_bytes(message: bytes, shape: Shape, budget: MemoryBudget) -> int:

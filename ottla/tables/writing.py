@@ -134,10 +134,8 @@ def write(
 
 
 def _batches(data: Any) -> Iterator[Any]:
-    is_one = hasattr(data, "__arrow_c_stream__") or _is_frame(data)
-    for given in data if isinstance(data, Iterable) and not is_one else [data]:
-        is_old = _is_frame(given) and not hasattr(given, "__arrow_c_stream__")  # before pandas 2.2
-        table = pa.Table.from_pandas(given) if is_old else given
+    is_one = hasattr(data, "__arrow_c_stream__")
+    for table in data if isinstance(data, Iterable) and not is_one else [data]:
         if not hasattr(table, "__arrow_c_stream__"):
             raise TypeError(
                 f"a {type(table).__name__} is not a table; pass a DataFrame, or make a table with "
@@ -146,10 +144,6 @@ def _batches(data: Any) -> Iterator[Any]:
         # A stream that is written in Python would raise its errors as Arrow's.
         is_native = isinstance(table, pa.RecordBatchReader)
         yield from table if is_native else pa.RecordBatchReader.from_stream(table)
-
-
-def _is_frame(data: Any) -> bool:
-    return hasattr(type(data), "itertuples")
 
 
 def _encoders(

@@ -101,7 +101,7 @@ def test_command_is_repeated_as_root_on_a_server_with_systemd(operator, user):
     with operator.fails("is in a home directory", "install Ottla in /opt/ottla"):
         Machine(a.layout, python="/home/user/venv/bin/python").check_can_manage()
     (a.root / "python").symlink_to("/home/user/.pyenv/bin/python3.14")
-    with operator.fails("cannot read the interpreter /home/user", "install Python elsewhere"):
+    with operator.fails("cannot read the interpreter", "install Python elsewhere"):
         Machine(a.layout, python=str(a.root / "python")).check_can_manage()
     Machine(a.layout, python="/opt/ottla/bin/python").check_can_manage()
     systemctl.write_text("#!/bin/sh\necho the reason >&2; exit 1\n")

@@ -12,7 +12,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 OLDEST = Path(sys.prefix) / "oldest-celery"
-"""Celery 5.4 and its kombu, from ``scripts/setup-celery``."""
+"""Celery 5.6 and its kombu, from ``scripts/setup-celery``."""
 LOG_LINES_SHOWN = 25
 
 

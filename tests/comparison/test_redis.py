@@ -56,7 +56,7 @@ RUNS = [
         "paused": WITH_FAULTS,
         "rules": WITH_RULES,
         "healthy": [each for each in SCENARIOS if not each.startswith("outages.")],
-        "celery-5.4": WITH_OLDEST,
+        "celery-5.6": WITH_OLDEST,
     }.items()
     for scenario in scenarios
 ]
@@ -78,9 +78,9 @@ def on_redis(tmp_path_factory):
 
 @pytest.mark.parametrize(("scenario", "condition"), RUNS)
 def test_outcome_differs_from_redis_only_as_listed(scenario, condition, on_redis, tmp_path):
-    libraries = OLDEST if condition == "celery-5.4" else None
+    libraries = OLDEST if condition == "celery-5.6" else None
     if libraries and not libraries.exists():
-        pytest.skip("`make celery` installs Celery 5.4")
+        pytest.skip("`make celery` installs Celery 5.6")
     if scenario.startswith("flower.") and find_chromium() is None:
         pytest.skip("Chromium is not installed")
     expected = dict(on_redis(scenario, libraries))

@@ -76,9 +76,9 @@ class Machine:
             )
         if (interpreter := os.path.realpath(self._python)).startswith(_HIDDEN_FROM_THE_UNIT):
             raise CommandError(
-                f"the service cannot read the interpreter {interpreter}, which is in a home "
-                "directory; install Python elsewhere, as docs/servers.md describes, and create "
-                "Ottla's virtual environment again with it"
+                f"the service cannot read the interpreter {interpreter}, because home directories "
+                "are hidden from it; install Python elsewhere, as docs/servers.md describes, and "
+                "create Ottla's virtual environment again with that Python"
             )
 
     def now_ms(self) -> int:

@@ -125,10 +125,9 @@ def _of_protobuf(file: Node, message: str | None) -> ColumnTypes:
         descriptor = file.pool.FindMessageTypeByName(name)
     columns = {}
     for field in descriptor.fields:
-        # The attribute that tells this varies with the library's version.
-        is_repeated = isinstance(field.default_value, list)
-        kind = "json" if is_repeated else _protobuf_kind(field)
-        columns[field.name] = ColumnType((kind,), may_be_omitted=is_repeated or field.has_presence)
+        kind = "json" if field.is_repeated else _protobuf_kind(field)
+        may_be_omitted = field.is_repeated or field.has_presence
+        columns[field.name] = ColumnType((kind,), may_be_omitted=may_be_omitted)
     return columns
 
 

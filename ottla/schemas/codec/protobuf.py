@@ -46,7 +46,6 @@ from ottla.schemas.codec.protobuf_types import (
     ProtobufTypes,
     builder,
     is_map,
-    is_repeated,
 )
 from ottla.schemas.codec.scalars import JsonFraction
 from ottla.schemas.codec.schema_types import Record, Single, Type, is_shallow, reachable
@@ -367,13 +366,13 @@ class _Reading:
     def _absent(self, field: Descriptor, depth: int) -> object:
         if is_map(field):
             return {}
-        return [] if is_repeated(field) else self._single(field, field.default_value, depth)
+        return [] if field.is_repeated else self._single(field, field.default_value, depth)
 
     def _field(self, field: Descriptor, value: Any, depth: int) -> object:
         if is_map(field):
             of_values = field.message_type.fields_by_name["value"]
             return {_key_text(key): self._single(of_values, value[key], depth) for key in value}
-        if is_repeated(field):
+        if field.is_repeated:
             return [self._single(field, each, depth) for each in value]
         return self._single(field, value, depth)
 
@@ -400,7 +399,7 @@ def _has_same_fields(first: Descriptor, second: Descriptor, seen: set[tuple[str,
     def outline(field: Descriptor) -> object:
         symbols = field.enum_type and [(each.name, each.number) for each in field.enum_type.values]
         oneof = field.containing_oneof and field.containing_oneof.name
-        return field.name, field.number, field.type, is_repeated(field), oneof, symbols
+        return field.name, field.number, field.type, field.is_repeated, oneof, symbols
 
     if (pair := (first.full_name, second.full_name)) in seen:
         return True

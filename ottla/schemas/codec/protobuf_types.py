@@ -176,7 +176,7 @@ class ProtobufTypes:
             key, value = (field.message_type.fields_by_name[each] for each in ("key", "value"))
             finish = unchanged if value.message_type is None else builder(value.message_type)
             kind: Type = Map(_SCALARS[key.type], self._item(value), finish)
-        elif is_repeated(field):
+        elif field.is_repeated:
             kind = Array(self._item(field))
         elif field.has_presence:
             kind = Union([scalars.NULL, self._item(field)], [unchanged, unchanged])
@@ -217,13 +217,6 @@ def builder(message: Descriptor) -> Convert:
 def is_map(field: Descriptor) -> bool:
     """Return whether a field is a map."""
     return field.message_type is not None and bool(field.message_type.GetOptions().map_entry)
-
-
-def is_repeated(field: Descriptor) -> bool:
-    """Return whether a field is repeated, as a map is."""
-    if hasattr(field, "is_repeated"):
-        return bool(field.is_repeated)
-    return bool(field.label == field.LABEL_REPEATED)  # before protobuf 6
 
 
 def _datetime(raw: Any) -> datetime:

@@ -2,7 +2,6 @@
 
 import base64
 import math
-from types import SimpleNamespace
 
 import pytest
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
@@ -13,7 +12,6 @@ from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import encode_message_path, split_message_path
 from ottla.schemas.codec.protobuf import ProtobufCodec
-from ottla.schemas.codec.protobuf_types import is_repeated
 from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import protobuf, protobuf_file, rejects
 from tests.schemas.codec.test_bounds import nested
@@ -107,15 +105,6 @@ def test_message_set_is_rejected():
 
     with rejects("the wire format of message sets is not supported"):
         codec.decode(b"\0")
-
-
-@pytest.mark.parametrize(
-    ("label", "expected"), [(Field.LABEL_REPEATED, True), (Field.LABEL_OPTIONAL, False)]
-)
-def test_field_of_protobuf_5_is_repeated_by_its_label(label, expected):
-    field = SimpleNamespace(label=label, LABEL_REPEATED=Field.LABEL_REPEATED)
-
-    assert is_repeated(field) is expected
 
 
 def test_message_path_with_any_negative_index_is_rejected():
