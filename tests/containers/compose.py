@@ -124,8 +124,11 @@ class Compose:
     def refused(self, mounts: Mapping[Path, str]) -> str:
         """Return what a broker says that cannot start with these directories."""
         volumes = {str(at): {"bind": to} for at, to in mounts.items()}
+        environment = {"OTTLA_ALLOW_OPEN_LISTENERS": "true"}
         try:
-            self._client.containers.run("ottla", volumes=volumes, remove=True)
+            self._client.containers.run(
+                "ottla", volumes=volumes, environment=environment, remove=True
+            )
         except docker.errors.ContainerError as error:
             return error.stderr.decode()
         raise AssertionError("it has ended well")
