@@ -84,7 +84,13 @@ def keep(runner: Runner, file: Path, root: Path, commit: str) -> None:
         raise NoCommitError(f"the checkout moved from {commit} to {current}; run the suites again")
     date = dt.datetime.now(tz=dt.UTC).date().isoformat()
     suites = {
-        name: Measured(date=date, commit=commit, version=runner.version, seconds=round(seconds))
+        name: Measured(
+            date=date,
+            commit=commit,
+            title=runner.titles[name],
+            version=runner.version,
+            seconds=round(seconds),
+        )
         for name, seconds in runner.seconds.items()
     }
     record.merge(file, Record(suites=suites, results=runner.found))

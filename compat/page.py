@@ -73,11 +73,12 @@ def text(ours: Record, theirs: Record) -> str:
         score = Score.of(suite, ours.results, expected["ottla"])
         reference = Score.of(suite, theirs.results, expected["kafka"])
         scores.append(score)
-        here = "- | never recorded"
+        title, here = suite.title, "- | never recorded"
         if score.run:
-            here = f"{_passed(score)} | {_commit(ours.suites[suite.name])}"
+            measured = ours.suites[suite.name]
+            title, here = measured.title, f"{_passed(score)} | {_commit(measured)}"
         there = _passed(reference) if reference.run else "-"
-        rows.append(f"| {suite.title} | `{suite.name}` | {here} | {there} |\n")
+        rows.append(f"| {title} | `{suite.name}` | {here} | {there} |\n")
     versions = {each.version for each in theirs.suites.values() if each.version}
     return "".join(
         [

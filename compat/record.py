@@ -24,6 +24,8 @@ class Measured:
     date: str
     commit: str | None
     """Of this repository; ``None`` if it is unknown."""
+    title: str = ""
+    """Of the suite at that time, with the versions of the clients that were tested."""
     version: str | None = None
     """Of the target."""
     seconds: int | None = None

@@ -34,6 +34,7 @@ class Runner:
     jobs: int = 1
     install: Callable[[str], object] = ensure
     found: list[CaseResult] = field(default_factory=list)
+    titles: dict[str, str] = field(default_factory=dict)
     seconds: dict[str, float] = field(default_factory=dict)
     """Duration of each suite that ran to its end."""
     version: str = ""
@@ -98,6 +99,7 @@ class Runner:
                 else SetupFailedError("the suite ran no case")
             )
             return [*found, _printed(setup_result(suite.name, nothing))]
+        self.titles[suite.name] = suite.title
         self.seconds[suite.name] = time.monotonic() - started_s
         print(f"== {suite.name}: {self.seconds[suite.name]:.0f} s", flush=True)
         return found

@@ -25,14 +25,14 @@ def install(component):
     raise ERRORS[component]
 
 
-def suite(name, *outcomes, needs=(), then=None):
+def suite(name, *outcomes, needs=(), then=None, title=None):
     def cases(run):
         for number, outcome in enumerate(outcomes):
             yield CaseResult(suite=run.suite, case=f"case {number}", outcome=outcome)
         if then:
             install(then)
 
-    return Suite(name=name, title=name, needs=needs, cases=cases)
+    return Suite(name=name, title=title or name, needs=needs, cases=cases)
 
 
 def ran(directory, *suites, start=None, case=None):
@@ -202,6 +202,14 @@ def test_page_shows_the_score_and_commit_of_a_suite(clone):
     text = page.text(ours, record.Record(suites={}, results=()))
 
     assert f"`kcat` | 1 of 1 | `{clean_commit(clone)}` |" in text
+
+
+def test_page_names_the_version_that_was_tested_and_not_the_current_pin(clone):
+    older = suite("kcat", Outcome.PASSED, title="kcat 1.0")
+
+    text = page.text(recorded(clone, older), record.Record(suites={}, results=()))
+
+    assert "| kcat 1.0 | `kcat` | 1 of 1 |" in text
 
 
 def test_page_agrees_with_the_records():
