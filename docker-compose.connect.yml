@@ -14,7 +14,7 @@ services:
       context: .
       args:
         EXTRAS: loader
-        PACKAGES: default-jre-headless maven
+        PACKAGES: openjdk-25-jre-headless maven
     command: connect up --metrics-listen 0.0.0.0:8193
     user: ottla
     init: true

@@ -15,16 +15,18 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 LOCK = ROOT / "ottla" / "connect" / "jars.txt"
 
-KAFKA = "4.3.2"
+KAFKA = "4.4.0"
 WANTED = {
     "worker": [
         f"org.apache.kafka:connect-runtime:{KAFKA}",
         f"org.apache.kafka:connect-transforms:{KAFKA}",
         f"org.apache.kafka:connect-json:{KAFKA}",
         f"org.apache.kafka:connect-mirror:{KAFKA}",
-        "org.slf4j:slf4j-simple:1.7.36",
+        "org.slf4j:slf4j-simple:1.7.36",  # Kafka is built with the API of 1.7
+        "at.yawk.lz4:lz4-java:1.17.1",  # newer codecs than those that Kafka depends on
+        "org.xerial.snappy:snappy-java:1.1.10.13",
     ],
-    "debezium-postgres": ["io.debezium:debezium-connector-postgres:3.7.1.Final"],
+    "debezium-postgres": ["io.debezium:debezium-connector-postgres:3.8.0.Final"],
 }
 # A plugin takes these from the worker, so that both speak of the same classes.
 OF_THE_WORKER = re.compile(

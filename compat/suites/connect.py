@@ -231,7 +231,7 @@ def cases(run: Run) -> Iterator[CaseResult]:
 
 SUITE: Final = Suite(
     name="connect",
-    title="Kafka Connect 4.3.2 with Debezium 3.7.1 and MirrorMaker 2, with kills",
+    title="Kafka Connect 4.4.0 with Debezium 3.8.0 and MirrorMaker 2, with kills",
     needs=("java-clients",),
     cases=cases,
     in_quick=False,

@@ -112,7 +112,7 @@ def install_jars(
     if maven is None:
         raise ConnectError(
             f"Apache Maven is needed to download {title}, but mvn was not found; install it "
-            f"(Debian: apt install maven), or copy {directory} from a machine that has it"
+            f"from https://maven.apache.org, or copy {directory} from a machine that has it"
         )
     say(f"downloading {title} ({len(jars)} jars); they are cached in {cache}")
     try:

@@ -12,12 +12,12 @@ from typing import Final
 from ottla.connect.errors import ConnectError
 from ottla.runtime.process_clock import run_program
 
-JAVA_VERSION_MIN: Final = 17
-"""The oldest that Debezium runs on."""
+JAVA_VERSION_MIN: Final = 25
+"""The oldest that the worker may run on, and the version that the plugin is compiled for."""
 
 _ANSWER_TIMEOUT_S: Final = 30.0
 _INSTALL: Final = (
-    f"install Java {JAVA_VERSION_MIN} or newer (Debian: apt install default-jre-headless) or set "
+    f"install Java {JAVA_VERSION_MIN} or newer (for example from https://adoptium.net) or set "
     "JAVA_HOME"
 )
 

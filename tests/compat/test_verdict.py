@@ -99,7 +99,7 @@ def test_setup_script_reports_a_failed_download(tmp_path, name, output, status):
     assert done.stdout.startswith(b"not run: ") == (status == 77)
 
 
-JAVA = "echo 'openjdk version \"21\"'"
+JAVA = "echo 'openjdk version \"25\"'"
 MAVEN_WITH_WRONG_JARS = f"""PATH="{os.defpath}"
 sed -n 's|.*<artifactId>\\(.*\\)</artifactId><version>\\(.*\\)</version><outputDirectory>\\(.*\\)</outputDirectory>.*|\\3 \\1-\\2.jar|p' "$4" |
   head -1 | while read -r folder jar; do mkdir -p "$folder"; echo wrong > "$folder/$jar"; done"""  # noqa: E501

@@ -64,7 +64,7 @@ def test_error_of_maven_is_told(tmp_path):
 
 
 def test_missing_maven_is_told(tmp_path):
-    with pytest.raises(ConnectError, match="apt install maven"):
+    with pytest.raises(ConnectError, match="mvn was not found; install it from"):
         install_jars(tmp_path / "c", {"PATH": str(tmp_path)}, say=len, lock=lock(tmp_path))
 
 

@@ -15,21 +15,21 @@ def java(tmp_path, version):
 
 
 def test_java_home_outranks_the_path(tmp_path):
-    wanted = java(tmp_path, "21.0.1")
+    wanted = java(tmp_path, "25.0.1")
 
     assert find_java({"JAVA_HOME": str(tmp_path), "PATH": "/usr/bin"}) == wanted
 
 
-@pytest.mark.parametrize("version", ["1.8.0_402", "11.0.2"])
+@pytest.mark.parametrize("version", ["1.8.0_402", "11.0.2", "21.0.1"])
 def test_old_java_is_refused(tmp_path, version):
     java(tmp_path, version)
 
-    with pytest.raises(ConnectError, match="too old; install Java 17"):
+    with pytest.raises(ConnectError, match="too old; install Java 25"):
         find_java({"PATH": str(tmp_path / "bin")})
 
 
 def test_missing_java_is_told(tmp_path):
-    with pytest.raises(ConnectError, match="apt install default-jre-headless"):
+    with pytest.raises(ConnectError, match="java was not found; install Java 25"):
         find_java({"PATH": str(tmp_path)})
 
 

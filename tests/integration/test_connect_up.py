@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 JAVA = f"""#!/bin/sh
-if [ "$1" = -version ]; then echo 'openjdk version "21"' >&2; exit; fi
+if [ "$1" = -version ]; then echo 'openjdk version "25"' >&2; exit; fi
 cd {ROOT} && exec {sys.executable} -m tests.connect.fake_java "$@"
 """
 
