@@ -5,7 +5,7 @@ CLUSTER := .venv/.cluster
 STREAMS := .venv-streams/.ready
 WAREHOUSE := .venv-warehouse/.ready
 DJANGO := .venv-django/.ready
-SERVERS := .venv-django/.servers
+SERVERS := .venv/.servers
 BENCH := .venv/.bench
 FRAMEWORKS := .venv/.frameworks
 COMPARISON := .venv/.comparison
@@ -48,7 +48,7 @@ $(WAREHOUSE): $(READY) scripts/setup-warehouse examples/warehouse/requirements.t
 $(DJANGO): $(READY) scripts/setup-django
 	@scripts/setup-django
 
-$(SERVERS): $(DJANGO) scripts/setup-servers
+$(SERVERS): $(READY) scripts/setup-servers
 	@scripts/setup-servers
 
 $(BENCH): $(READY)
@@ -220,7 +220,7 @@ smoke-streams: $(STREAMS) ## the quick tests of ottla.streams
 	@.venv-streams/bin/python -m pytest -q --no-skips -m 'not slow' $(patsubst %,tests/streams/test_%.py,generated join_keys connection digits windows)
 
 .PHONY: django
-django: $(DJANGO)    ## ottla.django with Django 6; `make slow` tests it with 5.2 and django-tasks
+django: $(DJANGO)    ## ottla.django with Django 5.2 and django-tasks; `make slow` tests it with the latest Django
 	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
 
 .PHONY: eventsourcing
@@ -229,7 +229,7 @@ eventsourcing: $(EVENTSOURCING) ## ottla.eventsourcing, with the test cases of t
 
 .PHONY: servers
 servers: $(SERVERS)  ## sending under gunicorn, uWSGI, uvicorn and fork while brokers fail; ONLY='gevent and plain' BASE=DIRECTORY
-	@BASE="$(BASE)" .venv-django/bin/python -m pytest -q --no-skips tests/servers -k "$(ONLY)"
+	@BASE="$(BASE)" $(PYTEST) tests/servers -k "$(ONLY)"
 
 .PHONY: celery
 celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers, and Flower in Chromium; needs Debian

@@ -1,6 +1,6 @@
 """The task of ``task_sender`` for Django, which cannot enqueue one of a main program."""
 
-from django_tasks import task
+from django.tasks import task
 
 
 @task

@@ -34,7 +34,7 @@ def _django(url: str) -> Callable[[str], object]:
     scheme, _, address = url.partition("://")
     entry = {"BACKEND": "ottla.django.OttlaBackend", "OPTIONS": {"bootstrap_servers": address}}
     if scheme == "memory":
-        entry = {"BACKEND": "django_tasks.backends.dummy.DummyBackend"}
+        entry = {"BACKEND": "django.tasks.backends.dummy.DummyBackend"}
     import_module("django.conf").settings.configure(TASKS={"default": entry})
     import_module("django").setup()
     return import_module("benchmarks.load.django_task").welcome.enqueue

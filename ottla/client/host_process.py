@@ -97,7 +97,7 @@ def allows_threads() -> bool:
     """
     if (uwsgi := _uwsgi()) is None:
         return True
-    return bool(getattr(uwsgi, "has_threads", False) and (uwsgi.worker_id() or uwsgi.mule_id()))
+    return bool(uwsgi.worker_id() or uwsgi.mule_id())
 
 
 def _uwsgi() -> ModuleType | None:

@@ -86,8 +86,8 @@ def test_every_way_to_send_works_also_while_one_broker_fails(server):
 
 
 def test_other_clients_work_or_raise_at_once_where_grpc_cannot_run(server, case):
-    may_raise = case.server in {"gunicorn_gevent", "uwsgi_single"} or (
-        case.server == "uwsgi_threads" and case.preloads and case.sends_while_loading
+    may_raise = case.server == "gunicorn_gevent" or (
+        case.server.startswith("uwsgi") and case.preloads and case.sends_while_loading
     )
     assert_none(
         server,

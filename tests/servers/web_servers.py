@@ -27,7 +27,7 @@ COMMANDS = {
     "gunicorn_threads": _GUNICORN + " --threads 8 {app}:wsgi",
     "gunicorn_gevent": _GUNICORN + " -k gevent {app}:wsgi",
     "uwsgi_threads": _UWSGI + " --threads 8",
-    "uwsgi_single": _UWSGI,  # up to 2.0.26, no background thread runs between requests
+    "uwsgi_single": _UWSGI,
     "uvicorn": "uvicorn --fd {socket} {app}:asgi",
     "multiprocessing": "python -m tests.servers.forking {socket} {workers}",
 }

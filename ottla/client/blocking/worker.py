@@ -127,8 +127,8 @@ class Worker(BlockingClient):
     async def _open(self) -> None:
         if not host_process.allows_threads():
             raise InvalidRequestError(
-                "a Worker needs threads, which uWSGI does not run here; start it after the fork "
-                "with --enable-threads, or run it as a separate program"
+                "a Worker needs threads, which uWSGI does not run before it forks; start it "
+                "after the fork, or run it as a separate program"
             )
         await self._worker.start()
         atexit.register(self.stop)
