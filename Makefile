@@ -20,8 +20,8 @@ PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesi
 # These have targets of their own.
 APART := browser buckets comparison containers deploy eventsourcing migration monitoring servers streams tidy
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
-# For compat.system_packages. A target installs all that it needs, because .ci/full runs it alone.
-JAVA := javac=default-jdk-headless mvn=maven
+# For compat.system_packages. A target installs or looks for all that it needs, because .ci/full runs it alone.
+JAVA := javac mvn
 
 # Tests start hundreds of processes. Where images set this, each would compile the package anew.
 unexport PYTHONDONTWRITEBYTECODE
@@ -109,7 +109,7 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee, a
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
-	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node=nodejs pg_ctlcluster=postgresql $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node pg_ctlcluster=postgresql $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
@@ -120,7 +120,7 @@ faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flood
 	@$(PYTEST) --slowest 20 -m "faults and not upgrade" $(IN_TESTS)
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
-	@$(PY) -m compat.system_packages curl jq npm go=golang-go $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq npm go $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) tests/containers
 
 .PHONY: deploy

@@ -1,6 +1,7 @@
 """What recipes need of the machine: commands that say why they failed, and Debian's packages.
 
 Other checks install missing programs with ``python -m compat.system_packages jq ip=iproute2``.
+Programs in :data:`TOOLCHAINS` are only looked for, because Debian's versions of them are too old.
 """
 
 from __future__ import annotations
@@ -22,6 +23,16 @@ from compat.verdict import (
     download_error,
     status_of,
 )
+
+TOOLCHAINS: Final = {
+    "go": "Go 1.27",
+    "java": "Java 25",
+    "javac": "JDK 25",
+    "mvn": "Apache Maven 3.10",
+    "node": "Node.js 26",
+    "npm": "Node.js 26",
+}
+"""What to install for each program."""
 
 _DAY_S: Final = 24 * 3600
 
@@ -56,6 +67,13 @@ def run(
 
 download: Final = partial(run, error_of=download_error)
 """As :func:`run`, but an unreachable registry raises :exc:`NotAvailableError`."""
+
+
+def need_toolchains(*programs: str) -> None:
+    """Raise :exc:`NotAvailableError` if one of these :data:`TOOLCHAINS` is missing."""
+    if missing := [program for program in programs if not shutil.which(program)]:
+        wanted = " and ".join(sorted({TOOLCHAINS[program] for program in missing}))
+        raise NotAvailableError(f"PATH has no {' or '.join(missing)}; install {wanted}")
 
 
 def need_programs(packages: Mapping[str, str]) -> None:
@@ -117,8 +135,10 @@ def unpacked_debian(*packages: str) -> Callable[[Path], None]:
 
 def main(programs: Sequence[str]) -> int:
     """Install each missing ``PROGRAM`` or ``PROGRAM=PACKAGE``; return 0, 1 or 77."""
+    of_debian = [each for each in programs if each not in TOOLCHAINS]
     try:
-        need_programs({each.partition("=")[0]: each.rpartition("=")[2] for each in programs})
+        need_programs({each.partition("=")[0]: each.rpartition("=")[2] for each in of_debian})
+        need_toolchains(*(each for each in programs if each in TOOLCHAINS))
     except (NotAvailableError, SetupFailedError) as error:
         return status_of(error)
     return 0

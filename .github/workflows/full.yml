@@ -58,7 +58,18 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version-file: .python-version
-      - uses: mamba-org/setup-micromamba@v2 # installs other Pythons, Helm and object stores
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+      - uses: mamba-org/setup-micromamba@v2 # installs other Pythons, an old Java, Helm and object stores
       # As root, because parts install servers and mount file systems. "Not run" fails the job.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/full "$PART"
         env:

@@ -25,7 +25,7 @@ from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.installation import ensure
-from compat.system_packages import need_programs
+from compat.system_packages import need_toolchains
 
 RATE: Final = 10
 PARTITIONS: Final = 6
@@ -69,7 +69,7 @@ def measure(bench: Bench) -> None:
     if "java" in chosen:
         chosen.remove("java")
         with bench.attempt("Java's client"):
-            need_programs({"javac": "default-jdk-headless"})
+            need_toolchains("javac")
             ensure("java-clients")
             chosen.append("java")
     entrants = [

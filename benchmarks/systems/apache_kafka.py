@@ -18,7 +18,7 @@ from benchmarks.peers.results import SYNCED_KAFKA
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.system import PATIENCE_S
 from compat.installation import COMPONENTS, KAFKA_VERSION, ensure
-from compat.system_packages import need_programs
+from compat.system_packages import need_toolchains
 from ottla.testing.broker_process import free_port
 
 _JAVA: Final = ("java", "-cp", f"{COMPONENTS['java-clients'].directory}/jars/*")
@@ -43,7 +43,7 @@ class ApacheKafka(KafkaProtocolSystem):
     @classmethod
     def install(cls, directory: Path) -> Path:
         ensure("java-clients")
-        need_programs({"java": "default-jdk-headless"})  # the jars may outlive it
+        need_toolchains("java")  # the jars may outlive it
         return super().install(directory)
 
     def variants(self) -> Sequence[SyncedKafka]:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from compat.installation import CACHE, ROOT, ensure, node
+from compat.installation import CACHE, ROOT, ensure
 
 PROGRAMS: Final = ROOT / "compat" / "clients" / "group_members"
 CLIENTS: Final = "compat.clients.group_members"
@@ -58,7 +58,7 @@ def _node(program: str, component: str) -> Callable[[Group, str], Command]:
         copies = ensure(component) / "scenarios"
         copies.mkdir(exist_ok=True)
         copy = Path(shutil.copy(PROGRAMS / program, copies))
-        return node(), copy, *group.arguments(name)
+        return "node", copy, *group.arguments(name)
 
     return command
 

@@ -22,7 +22,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from compat.exactly_once.programs import Programs
-from compat.installation import CACHE, ROOT, python_of
+from compat.installation import CACHE, FLINK_VERSION, ROOT, SPARK_VERSION, python_of
 from compat.polling import holds_within
 from compat.results import CaseResult, Outcome
 from compat.suites.suite import LAST_WORDS_MAX, Run, Suite, run_program
@@ -195,7 +195,7 @@ SUITES: Final = tuple(
         targets=frozenset({"ottla", "kafka"}),
     )
     for name, title in (
-        ("flink", "Flink 2.3.0, exactly once into a topic, with kills"),
-        ("spark", "Spark 4.3.0, exactly once into Parquet files, with kills"),
+        ("flink", f"Flink {FLINK_VERSION}, exactly once into a topic, with kills"),
+        ("spark", f"Spark {SPARK_VERSION}, exactly once into Parquet files, with kills"),
     )
 )

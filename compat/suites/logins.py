@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from compat.installation import CACHE, ROOT, node, python_of
+from compat.installation import CACHE, ROOT, python_of
 from compat.results import CaseResult
 from compat.secured import PASSWORD, USER
 from compat.suites.scenarios import run_scenario
@@ -50,7 +50,7 @@ def _programs(given: Path) -> dict[str, Sequence[str | Path]]:
     python = python_of("python-clients")
     return {
         "python": (python, "-m", "compat.clients.logins.python_clients", given),
-        "kafkajs": (node(), copy / "logins" / "kafkajs.mjs", given),
+        "kafkajs": ("node", copy / "logins" / "kafkajs.mjs", given),
         "java": ("java", "-Xmx256m", quiet, "-cp", classpath, "Login", given),
         "tools": (CLIENTS / "logins" / "tools.sh", given, jars),
     }

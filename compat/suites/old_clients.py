@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from compat.installation import CACHE, OLD_CLIENTS, OLD_YEARS, python_of
+from compat.installation import CACHE, OLD_CLIENTS, OLD_JAVA, OLD_YEARS, python_of
 from compat.results import CaseResult
 from compat.secured import PASSWORD, USER
 from compat.suites.scenarios import run_scenario
@@ -65,7 +65,7 @@ def _programs(given: Path) -> dict[str, Sequence[str | Path]]:
         python = python_of(f"python-clients-{year}")
         programs[f"python-{year}"] = (python, *module, "PyPI", "aiokafka", "confluent-kafka")
         programs[f"java-{year}"] = (
-            *("java", "-Xmx256m", "-XX:TieredStopAtLevel=1"),
+            *(OLD_JAVA, "-Xmx256m", "-XX:TieredStopAtLevel=1"),
             *("-cp", f"{CACHE}/java-clients-{year}/jars/*", OLD_CLIENTS / "OldClient.java", given),
         )
     return programs

@@ -12,7 +12,6 @@ from compat.installation import (
     FRANZ_GO_REGISTRY_VERSION,
     QUIXSTREAMS_VERSION,
     REGISTRY_JAVASCRIPT_VERSION,
-    node,
     python_of,
 )
 from compat.results import CaseResult
@@ -39,7 +38,7 @@ def _javascript(run: Run) -> list[CaseResult]:
     shutil.copytree(CLIENTS / "confluent_registry_javascript", copy / "main", dirs_exist_ok=True)
     shutil.copy(CLIENTS / "steps.mjs", copy)
     program = copy / "main" / "scenario.mjs"
-    return run_scenario(run, (node(), program, *run.target.schema_registries))
+    return run_scenario(run, ("node", program, *run.target.schema_registries))
 
 
 def _quix_streams(run: Run) -> list[CaseResult]:

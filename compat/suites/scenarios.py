@@ -25,7 +25,6 @@ from compat.installation import (
     QUIXSTREAMS_VERSION,
     REQUIREMENTS,
     ROOT,
-    node,
     python_of,
 )
 from compat.results import CaseResult, Outcome
@@ -119,7 +118,7 @@ def _node(client: str, title: str, component: str = "node-clients", *, quick: bo
         (copy / client).mkdir(parents=True, exist_ok=True)
         shutil.copy(CLIENTS / "steps.mjs", copy)
         shutil.copy(CLIENTS / client / "scenario.mjs", copy / client)
-        return node(), copy / client / "scenario.mjs", bootstrap
+        return "node", copy / client / "scenario.mjs", bootstrap
 
     return Suite(
         name=client.replace("_", "-"),

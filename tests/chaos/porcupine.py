@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from compat.installation import ROOT
-from compat.system_packages import download, need_programs
+from compat.system_packages import download, need_toolchains
 from compat.verdict import NotAvailableError
 from ottla.simulation.checks.key_history import PartitionHistory
 
@@ -27,7 +27,7 @@ class Verdict(StrEnum):
 @cache
 def build() -> Path:
     """Return the program; raises ``NotAvailableError`` or ``SetupFailedError``."""
-    need_programs({"go": "golang-go"})
+    need_toolchains("go")
     program, source = ROOT / "build" / "porcupine", Path(__file__).with_name("porcupine_model")
     download("go", "build", "-buildvcs=false", "-o", program, ".", cwd=source)
     return program

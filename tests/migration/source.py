@@ -17,6 +17,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from compat.installation import OLD_JAVA, OLD_KAFKA_VERSIONS
 from compat.kafka_process import KafkaProcess
 from ottla.testing.broker_process import free_port
 from tests.migration.applications import Cluster, results
@@ -77,7 +78,7 @@ def apache_kafka(directory, component="java-clients", *, brokers=1, truststore_t
                     ),
                     address=("127.0.0.1", port),
                     component=component,
-                    java=JAVA,
+                    java=(str(OLD_JAVA), *JAVA[1:]) if component in OLD_KAFKA_VERSIONS else JAVA,
                     formatted_with=() if number else users,
                 )
             )

@@ -1,8 +1,8 @@
 module example
 
-go 1.25
+go 1.27
 
 require (
-	google.golang.org/grpc v1.85.0
+	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 )

@@ -4,14 +4,15 @@
   <artifactId>pubsub</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
-    <grpc>1.75.0</grpc>
+    <maven.compiler.release>25</maven.compiler.release>
+    <grpc>1.86.0</grpc>
+    <protobuf>4.37.1</protobuf>
   </properties>
   <dependencies>
     <dependency><groupId>io.grpc</groupId><artifactId>grpc-netty-shaded</artifactId><version>${grpc}</version></dependency>
     <dependency><groupId>io.grpc</groupId><artifactId>grpc-protobuf</artifactId><version>${grpc}</version></dependency>
     <dependency><groupId>io.grpc</groupId><artifactId>grpc-stub</artifactId><version>${grpc}</version></dependency>
+    <dependency><groupId>com.google.protobuf</groupId><artifactId>protobuf-java</artifactId><version>${protobuf}</version></dependency>
   </dependencies>
   <build>
     <extensions>
@@ -25,7 +26,7 @@
         <configuration>
           <protoSourceRoot>${basedir}/../../../proto</protoSourceRoot>
           <includes><include>ottla/v1/*.proto</include></includes>
-          <protocArtifact>com.google.protobuf:protoc:3.25.8:exe:${os.detected.classifier}</protocArtifact>
+          <protocArtifact>com.google.protobuf:protoc:${protobuf}:exe:${os.detected.classifier}</protocArtifact>
           <pluginId>grpc-java</pluginId>
           <pluginArtifact>io.grpc:protoc-gen-grpc-java:${grpc}:exe:${os.detected.classifier}</pluginArtifact>
         </configuration>
