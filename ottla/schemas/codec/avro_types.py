@@ -69,10 +69,13 @@ class Layout:
     def __init__(self, root: Type) -> None:
         # Inside a record, because fastavro parses any other schema again for each value.
         self._is_record = isinstance(root, Record)
-        document = _document(root, set())
+        document, named = _document(root, defined := set[Type]()), dict[str, Any]()
         self._schema = fastavro.parse_schema(
-            document if self._is_record else _record("root", "value", document)
+            document if self._is_record else _record("root", "value", document), named
         )
+        for kind in defined:  # fastavro reads and writes the size 0, but does not parse it.
+            if isinstance(kind, Single) and kind.size_bytes == 0:
+                named[_tag(kind)]["size"] = 0
 
     def write(self, raw: object) -> bytes:
         """Return the bytes of a raw value that a conversion has checked."""
@@ -238,7 +241,7 @@ def _document(kind: Type, defined: set[Type]) -> Any:  # noqa: PLR0911
             return {"type": "record", "name": _tag(kind), "fields": fields}
         case Single() if kind.size_bytes is not None and kind not in defined:
             defined.add(kind)
-            return {"type": "fixed", "name": _tag(kind), "size": kind.size_bytes}
+            return {"type": "fixed", "name": _tag(kind), "size": kind.size_bytes or 1}
     return _tag(kind)
 
 

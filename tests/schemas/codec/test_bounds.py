@@ -351,3 +351,10 @@ def test_each_packed_message_counts_as_one_level_more():
     assert protobuf(".Any x").decode(packed(50))
     with pytest.raises(DecodingLimitError):
         protobuf(".Any x").decode(packed(51))
+
+
+def test_fixed_without_bytes_takes_no_data():
+    codec = avro(record(x=fixed(0), y="int"))
+
+    assert codec.encode({"x": b"", "y": 1}) == b"\2"
+    assert codec.decode(b"\2") == {"x": b"", "y": 1}
