@@ -44,7 +44,7 @@ class TokenProvider:
         ends_s = now_s + (self._lifetime_s if lifetime_s is None else lifetime_s)
         claims = {"sub": USER, "client_id": USER, "iat": now_s, "exp": ends_s}
         claims |= {"iss": ISSUER, "aud": AUDIENCE}
-        return jwt.encode(claims, self._key, algorithm="RS256", headers={"kid": _KEY})
+        return jwt.encode(claims, jwt.Key.load(self._key, "RS256"), headers={"kid": _KEY})
 
     def __enter__(self) -> Self:
         threading.Thread(target=self._server.serve_forever, daemon=True).start()

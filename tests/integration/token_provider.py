@@ -51,7 +51,7 @@ class Provider:
             "sub": "4711", "name": user, "iss": ISSUER, "aud": AUDIENCE,
             "exp": int(time.time()) + 600, **claims,
         }  # fmt: skip
-        return jwt.encode(content, self.keys[key], algorithm="RS256", headers={"kid": key})
+        return jwt.encode(content, jwt.Key.load(self.keys[key], "RS256"), headers={"kid": key})
 
     def settings(self) -> dict[str, str]:
         """Have a broker take its tokens."""

@@ -37,6 +37,7 @@ def verifier_of(provider, **changes):
 def signed(key, *, without="", algorithm="RS256"):
     claims = {"name": "ann", "iss": ISSUER, "aud": AUDIENCE, "exp": int(time.time()) + 600}
     claims.pop(without, None)
+    key = key and jwt.Key.load(key, algorithm)
     return jwt.encode(claims, key, algorithm=algorithm, headers={"kid": "first"})
 
 

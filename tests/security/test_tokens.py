@@ -51,7 +51,7 @@ def jwk(key, algorithm="ES256", **members):
 def token(key=OLD, kid="old", algorithm="ES256", **claims):
     content = {"sub": "ann", "exp": int(time.time()) + 600, "jti": next(SERIALS)}
     content |= {"iss": "us", "aud": "ottla", **claims}
-    return jwt.encode(content, key, algorithm, headers={"kid": kid} if kid else None)
+    return jwt.encode(content, jwt.Key.load(key, algorithm), headers={"kid": kid} if kid else None)
 
 
 class World:
