@@ -39,6 +39,7 @@ async def flood(stack, port, start, count=PLACES):
     readers = []
     for _ in range(count):
         reader, writer = await asyncio.open_connection("127.0.0.1", port, local_addr=(STRANGER, 0))
+        stack.callback(writer.close)  # A writer closes its connection when it is collected.
         stack.callback(writer.transport.abort)
         writer.write(start)
         readers.append(reader)

@@ -1,7 +1,9 @@
 """Removing a user, or changing its password, ends what has logged in with the old password."""
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack
+from threading import Event
 
 import grpc
 import pytest
@@ -151,12 +153,15 @@ async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
         local=("127.0.0.1", 1), remote=("127.0.0.1", 2), is_encrypted=False, certificate=None
     )
     context = AsCall(client, basic(USER, PASSWORD))
+    asyncio.get_running_loop().set_default_executor(hashing := ThreadPoolExecutor(1))
+    hashing.submit((may_hash := Event()).wait)
     entering = asyncio.create_task(
         AsyncExitStack().enter_async_context(calls.call("Fetch", context))
     )
     await asyncio.sleep(0)
 
     entering.cancel()
+    may_hash.set()
     await asyncio.wait([entering])
 
     assert await calls.wait_idle(timeout_ms=1)

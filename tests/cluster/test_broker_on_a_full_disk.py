@@ -30,9 +30,13 @@ class SmallBroker(RunningBroker):
     async def fill(self):
         """Let another program take all but half of the reserve."""
         self.disk.replace(Path("/other.log"), bytes(10 * MIB))
+        self._leave_half_of_the_reserve()
+        await until(self.rejects_producers)
+        self._leave_half_of_the_reserve()  # The journal may have been growing meanwhile.
+
+    def _leave_half_of_the_reserve(self):
         free_bytes, total_bytes = self.disk.usable_bytes(Path("/"))
         self.disk.capacity_bytes = total_bytes - free_bytes + MIB // 2
-        await until(self.rejects_producers)
 
     async def rejects_producers(self):
         return (await self.append(batch(b"probe"), partition=1)).error.code == (

@@ -74,7 +74,7 @@ class Parcel(Envelope[Charge]):
 
 @dataclass
 class Node:
-    next: Node | None = None
+    next: "Node | None" = None
 
 
 @dataclass

@@ -177,13 +177,13 @@ def test_uuid_is_read_as_text_by_a_reader_that_ignores_its_logical_type():
 
 class Tree(pydantic.BaseModel):
     at: Any = None
-    below: list[Tree] = []
+    below: list["Tree"] = []
 
 
 @dataclass
 class Chain:
     link: A | Tree | None = None
-    following: Chain | None = None
+    following: "Chain | None" = None
 
 
 @pytest.mark.parametrize("value", [Tree(below=[Tree(at=1)]), Chain(following=Chain(A(2)))])

@@ -5,23 +5,13 @@ from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
-from typing import (
-    Annotated,
-    Any,
-    Final,
-    Generic,
-    Literal,
-    NamedTuple,
-    NotRequired,
-    TypeAliasType,
-    TypeVar,
-)
+from typing import Annotated, Any, Final, Generic, Literal, NamedTuple, NotRequired, TypeVar
 from uuid import UUID
 
 import msgspec
 import pydantic
 import pytest
-from typing_extensions import TypedDict
+from typing_extensions import TypeAliasType, TypedDict
 
 from tests.schemas.codec.small_schemas import (
     array,

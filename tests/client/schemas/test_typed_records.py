@@ -63,7 +63,7 @@ class Order:
     due: date | None = None
     note: str | None = "none"
     counts: dict[int, float] = field(default_factory=dict)
-    parts: list[Order] = field(default_factory=list)
+    parts: "list[Order]" = field(default_factory=list)
 
 
 class Payment(pydantic.BaseModel):

@@ -3,6 +3,7 @@
 import gc
 import sys
 from dataclasses import make_dataclass
+from functools import partial
 from typing import Annotated, Any, Literal
 from uuid import UUID
 
@@ -43,18 +44,18 @@ from tests.values.test_writing_classes import POSITIVE, A, B, E
 ID = UUID(int=5)
 
 
-def calls(function, *arguments):
+def calls(function, *arguments, without=None):
     """Return the number of Python functions that a call runs, after one that prepares it."""
     function(*arguments)
     events, before = [], sys.getprofile()
     gc.disable()  # a collection calls Hypothesis's callback, and finalizers
-    sys.setprofile(lambda _frame, event, _argument: events.append(event))
+    sys.setprofile(lambda frame, event, _argument: events.append((event, frame.f_code.co_filename)))
     try:
         function(*arguments)
     finally:
         sys.setprofile(before)
         gc.enable()
-    return events.count("call")
+    return sum(event == "call" and file != without for event, file in events)
 
 
 def named(count, value):
@@ -156,7 +157,8 @@ def test_writing_leaves_the_check_of_a_native_field_to_the_library(
     def costs(count):
         fields = named(count, 1)
         codec, cls = build(fields), make_dataclass("R", named(count, annotation).items())
-        return calls(codec.encode, fields), calls(codec.writer(cls), cls(**fields))
+        own_calls = partial(calls, without="<frozen abc>")  # with which fastavro checks an integer
+        return own_calls(codec.encode, fields), own_calls(codec.writer(cls), cls(**fields))
 
     for wider, narrower in zip(costs(2), costs(1), strict=True):
         assert wider - narrower <= calls_per_field

@@ -6,22 +6,12 @@ from datetime import date, datetime
 from enum import Enum
 from itertools import islice
 from types import NoneType
-from typing import (
-    Annotated,
-    Any,
-    Generic,
-    Literal,
-    LiteralString,
-    NamedTuple,
-    Protocol,
-    TypeAliasType,
-    TypeVar,
-)
+from typing import Annotated, Any, Generic, Literal, LiteralString, NamedTuple, Protocol, TypeVar
 
 import msgspec
 import pydantic
 import pytest
-from typing_extensions import TypedDict
+from typing_extensions import TypeAliasType, TypedDict
 
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.json_values import json_reader, write_json
@@ -189,14 +179,14 @@ def test_annotation_may_name_a_nested_class_or_the_type_that_its_field_is_named_
         class Kind(Enum):
             OPENED = 1
 
-        kind: Kind
-        date: date = None
+        kind: "Kind"
+        date: "date" = None
 
     assert [each.shape.cls for each in shape_of(Event).members] == [Event.Kind, date]
 
 
 class Early(pydantic.BaseModel):
-    x: Late
+    x: "Late"
 
 
 class Late(pydantic.BaseModel):

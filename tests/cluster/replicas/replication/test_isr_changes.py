@@ -10,7 +10,6 @@ import pytest
 
 from ottla.cluster.replicas.replication.isr_changes import (
     REJECTIONS_BEFORE_WITHDRAWAL,
-    Answer,
     IsrChanges,
 )
 from ottla.controller.requests import AlterPartition, AlterPartitions, PartitionResult, TypedRequest
@@ -51,7 +50,7 @@ class FakeController:
         self.may_answer = asyncio.Event()
         self.may_answer.set()
 
-    async def submit(self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
+    async def submit[Answer](self, request: TypedRequest[Answer], *, timeout_ms: int) -> Answer:
         assert timeout_ms > 0
         assert isinstance(request, AlterPartitions)
         self.requests.append(request)

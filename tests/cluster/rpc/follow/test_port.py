@@ -18,6 +18,7 @@ plain_only = pytest.mark.parametrize("site", ["plain"], indirect=True)
 async def connect(site, address):
     tls = site.files("broker-2").to_leaders()
     reader, writer = await asyncio.open_connection(*address, ssl=tls and tls())
+    site.callback(writer.close)
     site.callback(writer.transport.abort)
     return reader, writer
 
