@@ -40,7 +40,7 @@ _UNAVAILABLE: Final = re.compile(
     r"|no such host|Unknown host|Could not resolve (host|')|dial tcp"
     r"|Too ?Many ?Requests|Bad Gateway|Service Unavailable|Gateway Time-?out|too many 5\d\d error"
     r"|\b(ECONNREFUSED|ECONNRESET|ENOTFOUND|EAI_AGAIN|ETIMEDOUT)\b"  # npm
-    r"|Could not transfer (artifact|metadata)"  # Maven
+    r"|Could not transfer (artifact|metadata (?!/\.meta/))"  # Maven; /.meta is optional
     r"|Failed to fetch|Unable to locate package"  # apt
     r"|a password is required|sudo: (command )?not found"
     r"|requires go >=|toolchain not available",

@@ -68,6 +68,15 @@ def test_unrecognized_download_error_is_a_failure():
         download(*failing("ERROR: these versions have conflicting dependencies"))
 
 
+def test_missing_jar_is_a_failure_even_if_the_mirror_lacks_mavens_optional_index():
+    output = (
+        "[WARNING] Could not transfer metadata /.meta/prefixes.txt from/to central\n"
+        "[ERROR] a:b:jar:1 was not found"
+    )
+
+    assert isinstance(download_error("mvn", output), SetupFailedError)
+
+
 def test_failed_build_is_a_failure_whatever_it_prints():
     with pytest.raises(SetupFailedError):
         run(*failing(f'Scenario.java:7: error: fail("{UNREACHABLE}")'))
