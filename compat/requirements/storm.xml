@@ -9,12 +9,12 @@
     <dependency>
       <groupId>org.apache.storm</groupId>
       <artifactId>storm-server</artifactId>
-      <version>3.2.0</version>
+      <version>2.8.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.storm</groupId>
       <artifactId>storm-kafka-client</artifactId>
-      <version>3.2.0</version>
+      <version>2.8.3</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
