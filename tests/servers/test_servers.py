@@ -31,7 +31,8 @@ SERVERS_MAX = 14
 def played(request, tmp_path_factory):
     """The server and its cluster's records, by case."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are ended
-    selected = {item.callspec.params["case"] for item in request.session.items}
+    items = [item for item in request.session.items if item.path == request.path]
+    selected = {item.callspec.params["case"] for item in items}
     results = {}
     for security in ("plain", "secured"):
         cases = [case for case in CASES if case in selected and case.security == security]
