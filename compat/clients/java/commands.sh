@@ -18,7 +18,7 @@ java_tool() {
 }
 
 topics() { tool org.apache.kafka.tools.TopicCommand "$@"; }
-configs() { tool kafka.admin.ConfigCommand "$@"; }
+configs() { tool org.apache.kafka.tools.ConfigCommand "$@"; }
 groups() { tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "$@"; }
 produce() { tool org.apache.kafka.tools.ConsoleProducer "$@"; }
 consume() { tool org.apache.kafka.tools.consumer.ConsoleConsumer "$@"; }

@@ -29,7 +29,7 @@ tool() {
 }
 
 acls() { tool org.apache.kafka.tools.AclCommand "$@"; }
-configs() { tool kafka.admin.ConfigCommand "$@"; }
+configs() { tool org.apache.kafka.tools.ConfigCommand "$@"; }
 holds() { echo "$1" | grep -qE "$2" || fail "no '$2' in: $1"; }
 
 rules() {
