@@ -2,6 +2,8 @@
 
 The machines have SSH and systemd, and the cluster is under load. The directory of a run keeps a
 ``transcript``. The other tests here are of the Helm chart and docs/kubernetes.md.
+
+``TMPDIR`` must be outside ``/etc``, ``/opt``, ``/usr`` and ``/var``, which the machines overlay.
 """
 
 from contextlib import closing
