@@ -77,7 +77,7 @@ OTELCOL: Final = ROOT / "compat" / "clients" / "otelcol"
 OLD_CLIENTS: Final = ROOT / "compat" / "clients" / "old"
 OLD_YEARS: Final = (2022, 2024)
 OLD_JAVA: Final = CACHE / "java-17" / "bin" / "java"
-"""For Samza, and for Kafka before 3.9.1, whose logins call a method that Java 23 has disabled."""
+"""For old versions of Kafka. Before 3.9.1, logins call a method that Java 23 has disabled."""
 JAVA_SOURCES: Final = tuple(
     sorted((ROOT / "compat" / "clients").glob("java/*.java"))
     + sorted((ROOT / "compat" / "clients").glob("kafka_streams/*.java"))
