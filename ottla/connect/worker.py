@@ -166,6 +166,7 @@ def command(
         java,
         f"-Xmx{heap}",
         "-XX:+ExitOnOutOfMemoryError",
+        "--enable-native-access=ALL-UNNAMED",  # for the compression codecs
         *(f"-Dorg.slf4j.simpleLogger.{key}={value}" for key, value in log.items()),
         "-cp",
         jars.class_path,
