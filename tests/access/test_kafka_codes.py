@@ -1,4 +1,4 @@
-"""Error codes that the ``rights`` suite of ``make compat`` has seen from Apache Kafka 4.3.1."""
+"""Error codes that the ``rights`` suite of ``make compat`` has seen from Apache Kafka 4.4.0."""
 
 from __future__ import annotations
 
@@ -183,3 +183,9 @@ async def test_deliberate_difference_has_a_reason_and_excuses_no_other():
     assert all(expected.why_it_may_fail("rights", case) for case in DELIBERATE)
     assert deliberate("METADATA that creates", Difference("topics=3", "-"))
     assert not deliberate("METADATA that creates", Difference("topics=29", "-"))
+
+
+async def test_rule_with_an_empty_host_is_rejected(broker):
+    await broker.grant(holding("all cluster"))
+
+    assert await codes(broker, "CREATE_ACLS", 3, principal="User:bob", host="") == {42}

@@ -203,12 +203,12 @@ async def test_console_rejects_a_rule_and_a_quota(broker):
 
 
 async def test_console_marks_a_stored_rule_and_removes_it_with_its_names_unchanged(broker):
-    await store_by_kafka(broker, resource_name=" hr", host="", resource_type=3, operation=4)
+    await store_by_kafka(broker, resource_name=" hr", host=" ", resource_type=3, operation=4)
     assert "Cannot match: " in (await page(broker, "GET", "/access")).text
 
     await page(
         broker, "POST", "/access/rules", user="User:bob", operation="write", type="group",
-        name=" hr", host="", remove="1", stored="1",
+        name=" hr", host=" ", remove="1", stored="1",
     )  # fmt: skip
 
     assert await broker.admin.list_acls() == [rule("all cluster")]

@@ -163,6 +163,8 @@ def _value[N: (ResourceType, PatternType, Operation, Permission)](kind: type[N],
 
 
 def _acl(creation: AclCreation) -> Acl:
+    if not creation.host:
+        raise InvalidRequestError("the host of an ACL rule is empty; write '*' for every host")
     return Acl(
         resource_type=_value(ResourceType, creation.resource_type),
         name=creation.resource_name,
