@@ -149,7 +149,7 @@ class _RateLimit(logging.Filter):
 
     def __init__(self) -> None:
         super().__init__()
-        self._lock = Lock()
+        self._counting = Lock()
         self._second = 0
         self._passed: dict[str, int] = {}
         self._suppressed: dict[str, int] = {}
@@ -160,7 +160,7 @@ class _RateLimit(logging.Filter):
         name = _event_of(record).name
         about = getattr(record, "ottla_about", None)
         trouble = hash((name, about))  # does not keep the text of a rejected request
-        with self._lock:
+        with self._counting:
             if about is not None and self._is_known(trouble, record.created):
                 self._suppressed[name] = self._suppressed.get(name, 0) + 1
                 return False
