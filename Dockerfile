@@ -1,7 +1,7 @@
 # One broker. Settings are environment variables (docs/configuration.md), e.g. OTTLA_NODE_ID=1;
 # docker-compose.yml runs three. It starts only with access control, or with OTTLA_ALLOW_OPEN_LISTENERS=true.
 
-FROM python:3.14-slim-bookworm AS build
+FROM python:3.14-slim-trixie AS build
 WORKDIR /build
 RUN python -m venv --without-pip /opt/ottla
 # What it depends on changes less often than it does itself: a layer of its own.
@@ -15,7 +15,7 @@ ARG EXTRAS=
 RUN pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt ".${EXTRAS:+[$EXTRAS]}" \
  && /opt/ottla/bin/python -m compileall -q -j 0 /opt/ottla/lib
 
-FROM python:3.14-slim-bookworm
+FROM python:3.14-slim-trixie
 # More Debian packages, as in docker-compose.connect.yml. Java's need the folder for manual pages.
 ARG PACKAGES=
 RUN [ -z "$PACKAGES" ] || { mkdir -p /usr/share/man/man1 && apt-get update \
