@@ -141,6 +141,13 @@ async def test_user_who_removes_itself_by_kafka_gets_the_response_and_is_disconn
     assert await is_closed(broker.kafka.reader)
 
 
+def hold_the_hashing():
+    """Keep the loop's threads busy until the returned event is set."""
+    asyncio.get_running_loop().set_default_executor(threads := ThreadPoolExecutor(1))
+    threads.submit((may_hash := Event()).wait)
+    return may_hash
+
+
 async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
     of = UserMechanism(USER, ScramMechanism.SHA_256)
     kept = {of: credential_for(PASSWORD, of.mechanism)}
@@ -153,8 +160,7 @@ async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
         local=("127.0.0.1", 1), remote=("127.0.0.1", 2), is_encrypted=False, certificate=None
     )
     context = AsCall(client, basic(USER, PASSWORD))
-    asyncio.get_running_loop().set_default_executor(hashing := ThreadPoolExecutor(1))
-    hashing.submit((may_hash := Event()).wait)
+    may_hash = hold_the_hashing()
     entering = asyncio.create_task(
         AsyncExitStack().enter_async_context(calls.call("Fetch", context))
     )
@@ -170,10 +176,12 @@ async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
 async def test_login_is_repeated_if_the_password_changes_while_it_is_checked():
     of = UserMechanism(USER, ScramMechanism.SHA_256)
     kept = {of: credential_for(PASSWORD, of.mechanism)}
+    may_hash = hold_the_hashing()
     login = asyncio.create_task(Passwords(lambda: kept).first_match_in_thread([(USER, PASSWORD)]))
     await asyncio.sleep(0)
 
     kept[of] = credential_for("another", of.mechanism)
+    may_hash.set()
 
     with pytest.raises(AuthenticationUnavailableError):
         await login

@@ -13,6 +13,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
+from tests.polling import wait_until
 from tests.upgrade.release import LATEST
 from tests.upgrade.samples import Sample, archive_settings, releases_with
 from tests.upgrade.versions import NEW
@@ -65,6 +66,8 @@ def test_lost_old_broker_is_removed(old, sample, user):  # noqa: F811
         voter, lost = cluster.brokers
         lost.launcher = sample.launcher(old, AS_PREVIOUS)
         lost.start().stop()
+        with Admin(voter.grpc_address) as admin:
+            wait_until(lambda: any(each.is_fenced for each in admin.describe_cluster().brokers))
         user.connect_to(voter.grpc_address)
         blocked = user.run("cluster", "finish-upgrade", "--yes", status=1)
         with Admin(voter.grpc_address) as admin, pytest.raises(OttlaError) as rejected:
