@@ -5,8 +5,8 @@
 Three brokers have three replicas of each partition, and archive to a directory. The newer half of
 the topic is also on their disks. The key is spread over its whole partition, so every segment and
 chunk of that partition is rewritten, and all others are searched. For comparison, the brokers then
-compact a topic with a tenth of the size, which has each key twice, as when compaction begins by
-default. The run needs up to 4.5 times its size of free space.
+compact a topic that is as large as the half on their disks. It has each key twice, as when
+compaction begins by default. The run needs up to 4.5 times its size of free space.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ def _create_topics(admin: Admin, size_bytes: int) -> None:
     admin.create_topics(
         [
             NewTopic("events", PARTITIONS, 3, events),
-            NewTopic("table", PARTITIONS, 3, segments(size_bytes // 10)),
+            NewTopic("table", PARTITIONS, 3, segments(size_bytes // 2)),
             NewTopic("other", PARTITIONS, 3),
         ]
     )
@@ -168,7 +168,6 @@ def measure(home: Path, size_bytes: int) -> Iterator[Figure]:
             return sum(each.size_bytes for each in _replicas(admin, "events")) / 3
 
         _create_topics(admin, size_bytes)
-        _fill(cluster, "table", size_bytes // 10, b"account", size_bytes // 20 // RECORD_BYTES)
         _fill(cluster, "events", size_bytes, b"customer", KEYS)
         _wait(
             lambda: (
@@ -185,8 +184,10 @@ def measure(home: Path, size_bytes: int) -> Iterator[Figure]:
         before = _beside_a_writer(producer, lambda: time.sleep(QUIET_S))
         erasure = _beside_a_writer(producer, lambda: _erase(admin))
         yield Figure(name="Erasing one key, until done", unit="s", rounds=[erasure.seconds])
+        _fill(cluster, "table", size_bytes // 2, b"account", size_bytes // 4 // RECORD_BYTES)
+        os.sync()
         compaction = _beside_a_writer(producer, lambda: _compact(admin))
-    yield Figure(name="Compacting a tenth of the size", unit="s", rounds=[compaction.seconds])
+    yield Figure(name="Compacting half of the size", unit="s", rounds=[compaction.seconds])
     for when, phase in (("before", before), ("erasure", erasure), ("compaction", compaction)):
         for name, value_ms in (
             ("median", statistics.median(phase.latencies_ms)),
