@@ -6,7 +6,8 @@ Three brokers have three replicas of each partition, and archive to a directory.
 the topic is also on their disks. The key is spread over its whole partition, so every segment and
 chunk of that partition is rewritten, and all others are searched. For comparison, the brokers then
 compact a topic that is as large as the half on their disks. It has each key twice, as when
-compaction begins by default. The run needs up to 4.5 times its size of free space.
+compaction begins by default. Both start with a cold page cache. The run needs up to 4.5 times its
+size of free space.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from threading import Event
 from typing import Final, NamedTuple
@@ -115,6 +117,13 @@ def _beside_a_writer(producer: Producer, work: Callable[[], object]) -> Phase:
     return Phase(time.monotonic() - began_s, latencies_ms)
 
 
+def _drop_from_page_cache(home: Path) -> None:
+    os.sync()
+    for path in home.rglob("*.log"):
+        with suppress(FileNotFoundError), path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def _erase(admin: Admin) -> None:
     erasure_id = admin.erase(["events"], keys=[ERASED_KEY])
     _wait(lambda: admin.describe_erasures([erasure_id])[0].is_done, "the erasure is done")
@@ -176,7 +185,7 @@ def measure(home: Path, size_bytes: int) -> Iterator[Figure]:
             "all closed segments are archived",
         )
         _wait(lambda: local_bytes() < 0.65 * size_bytes, "the older half has left the disks")
-        os.sync()
+        _drop_from_page_cache(home)
         yield Figure(
             name="The topic on each broker's disk", unit="MB", rounds=[local_bytes() / 1e6]
         )
@@ -185,7 +194,7 @@ def measure(home: Path, size_bytes: int) -> Iterator[Figure]:
         erasure = _beside_a_writer(producer, lambda: _erase(admin))
         yield Figure(name="Erasing one key, until done", unit="s", rounds=[erasure.seconds])
         _fill(cluster, "table", size_bytes // 2, b"account", size_bytes // 4 // RECORD_BYTES)
-        os.sync()
+        _drop_from_page_cache(home)
         compaction = _beside_a_writer(producer, lambda: _compact(admin))
     yield Figure(name="Compacting half of the size", unit="s", rounds=[compaction.seconds])
     for when, phase in (("before", before), ("erasure", erasure), ("compaction", compaction)):
