@@ -11,7 +11,9 @@ from tests.controller.generated_clusters import MB, Cluster, gap, grown, peak
 
 _, _, DRAIN, REBALANCE, FILL = MoveGoalKind
 
-seeds = pytest.mark.parametrize("seed", range(8))
+seeds = pytest.mark.parametrize(
+    "seed", [*range(4), *(pytest.param(each, marks=pytest.mark.slow) for each in range(4, 8))]
+)
 growth = pytest.mark.parametrize("kind", [REBALANCE, FILL], ids=["rebalance", "fill"])
 
 

@@ -17,7 +17,8 @@ UNEQUAL = [(4, 4, 2), (4, 3, 3), (4, 4, 4, 1), (6, 4, 4, 3, 2)]
 
 
 def shapes(*listed):
-    return pytest.mark.parametrize("servers", listed, ids=str)
+    cases = [pytest.param(it, marks=pytest.mark.slow if sum(it) > 20 else ()) for it in listed]
+    return pytest.mark.parametrize("servers", cases, ids=str)
 
 
 def cluster_of(servers):
