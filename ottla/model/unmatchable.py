@@ -2,6 +2,7 @@
 
 Names in rules and quotas are compared as text, and Kafka's protocol stores nearly any text. The
 command and the console reject what these functions find, and mark it where it is stored already.
+The controller rejects networks, empty hosts and reserved user names, for every interface.
 A *problem* is the failure, the value and the remedy; ``None`` if nothing is wrong.
 
 A group, a transactional id or a user may legally have a star or a space in its name. Such a name is
@@ -106,6 +107,11 @@ def host_problem(host: str) -> str | None:
     return f"{shown} is not an IP address, and host names are not resolved; write {example}"
 
 
+def network_problem(host: str) -> str | None:
+    """Return why a host in CIDR notation matches no client; ``None`` for any other host."""
+    return host_problem(host) if "/" in host else None
+
+
 def quota_problem(entity: QuotaEntity, users: Collection[str] = ()) -> str | None:
     """Return why a quota applies to no client; an empty name is the default."""
     if entity.ip:
@@ -141,12 +147,17 @@ def unknown_user_note(user: str, users: Collection[str]) -> str | None:
     )
 
 
-def new_user_problem(user: str) -> str | None:
+def reserved_user_problem(user: str) -> str | None:
     """Return why rules could not tell a user of this name from others."""
     if user == EVERY:
         return "a user cannot be named '*', which stands for all users in rules; choose a name"
     if user == _ANONYMOUS:
         return f"a user cannot be named {user}, like all clients without a login; choose a name"
+    return None
+
+
+def new_user_problem(user: str) -> str | None:
+    """Return why the name of a new user is probably a mistake."""
     if not user.isprintable():
         return f"the user name {user[:100]!r} has a character that is not printable; remove it"
     if _OTHER_TYPE.match(user):

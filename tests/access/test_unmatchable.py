@@ -190,6 +190,23 @@ async def test_grpc_still_rejects_an_operation_of_another_resource(broker):
         await broker.admin.create_acls([LITERAL._replace(resource_type=ResourceType.GROUP)])
 
 
+async def test_rule_for_a_network_is_rejected_over_grpc_and_in_spite_of_force(broker):
+    await broker.set_rules()
+
+    with pytest.raises(InvalidRequestError, match="is a network"):
+        await broker.admin.create_acls([LITERAL._replace(host="10.0.0.0/8")])
+    forced = await run(broker, acl, "add ann write --topic hr --deny --host 10.0.0.0/8 --force")
+
+    assert "is a network" in forced.stderr
+    assert not await broker.admin.list_acls()
+
+
+async def test_omitted_host_means_every_host_over_grpc(broker):
+    await broker.set_rules(LITERAL._replace(host=""))
+
+    assert await broker.admin.list_acls() == [LITERAL._replace(host="*")]
+
+
 async def test_console_rejects_a_rule_and_a_quota(broker):
     await broker.set_rules(rule("all cluster"))
 

@@ -10,7 +10,7 @@ from ottla.client import Admin
 from ottla.client.admin.users import plan_removal, remove_user, save_user
 from ottla.health.collect import Collector
 from ottla.model.acls import Permission
-from ottla.model.errors import InvalidRequestError
+from ottla.model.errors import InvalidRequestError, UnacceptableCredentialError
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, SecuredBroker, rule
 from tests.access.test_unmatchable import run
 from tests.console.browser import hidden_fields, visit
@@ -24,8 +24,16 @@ TEST = {"user": "bob", "operation": "read", "type": "topic", "name": TOPIC}
 
 @pytest.mark.parametrize("name", ["*", "User:bob", "user: bob", "ANONYMOUS", " bob", "b\tob"])
 async def test_user_whom_rules_could_not_tell_from_others_is_not_added(broker, name):
-    with pytest.raises(InvalidRequestError):
+    with pytest.raises((InvalidRequestError, UnacceptableCredentialError)):
         await save_user(broker.admin, name, "x")
+
+    assert name not in await broker.admin.list_users()
+
+
+@pytest.mark.parametrize(("name", "password"), [("*", "x"), ("ANONYMOUS", "x"), ("dan", "")])
+async def test_admin_client_rejects_a_reserved_name_and_an_empty_password(broker, name, password):
+    with pytest.raises(UnacceptableCredentialError):
+        await broker.admin.set_password(name, password)
 
     assert name not in await broker.admin.list_users()
 

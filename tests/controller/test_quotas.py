@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.controller import records
+from ottla.controller.decisions import decided
 from ottla.controller.quotas import QUOTA_ENTITIES_MAX, QUOTA_ENTITIES_PER_REQUEST_MAX
 from ottla.controller.requests import AlterClientQuotas, QuotaChanges
 from ottla.controller.state_machine import MetadataStateMachine
@@ -58,6 +60,17 @@ def test_quota_that_is_there_already_writes_nothing() -> None:
     assert alter(metadata, changes(ANN, **{P: 1.0, C: None})) == ["NONE"]
 
     assert len(metadata.log) == entries
+
+
+def test_quota_of_a_network_is_rejected_but_a_stored_one_can_be_removed() -> None:
+    metadata, network, key = Metadata(), QuotaEntity(ip="10.0.0.0/8"), "connection_creation_rate"
+    assert alter(metadata, changes(network, **{key: 1.0})) == ["INVALID_REQUEST"]
+
+    stored = records.client_quota_changed(network, key, 1.0)
+    metadata.carry_out(decided(metadata.machine.state, None, (stored,)))
+
+    assert alter(metadata, changes(network, **{key: None})) == ["NONE"]
+    assert quotas(metadata) == {}
 
 
 def test_validation_writes_nothing() -> None:

@@ -17,7 +17,11 @@ from ottla.model.acls import (
     Operation,
     ResourceType,
 )
-from ottla.model.errors import ClusterAuthorizationError, ResourceNotFoundError
+from ottla.model.errors import (
+    ClusterAuthorizationError,
+    ResourceNotFoundError,
+    UnacceptableCredentialError,
+)
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramMechanism
 from ottla.security.passwords import credential_for
@@ -102,6 +106,10 @@ class AccessAdmin(SessionOwner):
 
     async def set_password(self, user: str, password: str) -> None:
         """Set or replace a user's password. The password itself is not sent to the broker."""
+        if not password:  # Brokers get only a salted hash, so they cannot check this.
+            raise UnacceptableCredentialError(
+                f"the password for {user[:100]!r} is empty; specify at least one character"
+            )
         changes = []
         for mechanism in ScramMechanism:
             credential = credential_for(password, mechanism)

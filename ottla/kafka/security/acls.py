@@ -19,7 +19,6 @@ from ottla.model.acls import (
     ResourceType,
 )
 from ottla.model.errors import InvalidRequestError, OttlaError
-from ottla.model.unmatchable import host_problem
 from ottla.wire.api_keys import ApiKey
 from ottla.wire.messages.create_acls import (
     AclCreation,
@@ -164,10 +163,6 @@ def _value[N: (ResourceType, PatternType, Operation, Permission)](kind: type[N],
 
 
 def _acl(creation: AclCreation) -> Acl:
-    if not creation.host:
-        raise InvalidRequestError("the host of an ACL rule is empty; write '*' for every host")
-    if "/" in creation.host:  # Kafka 4.4 matches networks, so its users would rely on the rule.
-        raise InvalidRequestError(f"an ACL rule would never match: {host_problem(creation.host)}")
     return Acl(
         resource_type=_value(ResourceType, creation.resource_type),
         name=creation.resource_name,

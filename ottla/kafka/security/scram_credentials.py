@@ -18,7 +18,6 @@ from ottla.model.errors import (
     DuplicateResourceError,
     OttlaError,
     ResourceNotFoundError,
-    UnacceptableCredentialError,
     UnsupportedMechanismError,
 )
 from ottla.model.users import ScramMechanism
@@ -157,8 +156,6 @@ def _change(wanted: ScramCredentialDeletion | ScramCredentialUpsertion) -> Crede
         ) from None
     if isinstance(wanted, ScramCredentialDeletion):
         return CredentialChange(user=wanted.name, mechanism=mechanism)
-    if not wanted.salt:
-        raise UnacceptableCredentialError("the salt must not be empty")
     return CredentialChange(
         user=wanted.name,
         mechanism=mechanism,
