@@ -40,6 +40,8 @@ def main(arguments: Sequence[str] | None = None, root: Path = ROOT) -> int:
     is_recorded = asked.record or asked.update_docs
     if is_recorded and (asked.case or asked.quick or asked.bootstrap):
         parser.error("only whole suites are recorded; omit --case, --quick and --bootstrap")
+    if is_recorded and target != "ottla":
+        parser.error("only Ottla's results are recorded; omit --target")
     starts = {"ottla": ottla, "kafka": kafka, "external": external(asked.bootstrap)}
     runner = Runner(
         start=starts[target],
@@ -57,7 +59,7 @@ def main(arguments: Sequence[str] | None = None, root: Path = ROOT) -> int:
         print(f"\n{time.monotonic() - started_s:.0f} s; output of every case in {runner.directory}")
         status = report(runner, suites)
         if commit is not None:
-            keep(runner, record.path(target), root, commit)
+            keep(runner, record.PATH, root, commit)
     except NoCommitError as error:
         print(f"compat: results cannot be recorded: {error}", file=sys.stderr)
         return 1

@@ -1,6 +1,6 @@
-"""The latest complete run of each suite on each target, kept in the repository for the page.
+"""The latest complete run of each suite against Ottla, kept in the repository for the page.
 
-``compat/recorded/<target>.json`` has the results of every case, and for each suite the date and
+``compat/recorded/ottla.json`` has the results of every case, and for each suite the date and
 the commit of its run. A run replaces the suites that it completed and leaves the others.
 """
 
@@ -14,7 +14,7 @@ from typing import Final
 
 from compat.results import CaseResult, Outcome
 
-DIRECTORY: Final = Path(__file__).with_name("recorded")
+PATH: Final = Path(__file__).with_name("recorded") / "ottla.json"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,7 +27,7 @@ class Measured:
     title: str = ""
     """Of the suite at that time, with the versions of the clients that were tested."""
     version: str | None = None
-    """Of the target."""
+    """Of Ottla."""
     seconds: int | None = None
     """For the whole suite, without installation and without the start of the cluster."""
     note: str = ""
@@ -36,15 +36,10 @@ class Measured:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """The latest results on one target."""
+    """The latest results."""
 
     suites: Mapping[str, Measured]
     results: Sequence[CaseResult]
-
-
-def path(target: str) -> Path:
-    """Return where the record of a target is."""
-    return DIRECTORY / f"{target}.json"
 
 
 def read(file: Path) -> Record:

@@ -196,23 +196,42 @@ def test_partial_run_cannot_be_recorded(tmp_path, partial, recording, capsys):
     assert "only whole suites" in capsys.readouterr().err
 
 
-def test_page_shows_the_score_and_commit_of_a_suite(clone):
-    ours = recorded(clone, suite("kcat", Outcome.PASSED))
+def test_results_of_apache_kafka_cannot_be_recorded(tmp_path, capsys):
+    with pytest.raises(SystemExit):
+        main(["--target=kafka", "--record"], tmp_path)
 
-    text = page.text(ours, record.Record(suites={}, results=()))
+    assert "only Ottla's results" in capsys.readouterr().err
 
-    assert f"`kcat` | 1 of 1 | `{clean_commit(clone)}` |" in text
+
+def page_of(**commits):
+    suites = {
+        name: record.Measured(date="2027-01-02", commit=commit, version="1.0")
+        for name, commit in commits.items()
+    }
+    results = [CaseResult(suite=name, case="a", outcome=Outcome.PASSED) for name in commits]
+    return page.text(record.Record(suites=suites, results=results))
+
+
+def test_page_names_the_commit_of_all_suites_in_one_sentence():
+    sentence = "\nAll suites ran against Ottla 1.0 at commit `abc`, on 2027-01-02.\n"
+
+    assert sentence in page_of(kcat="abc", java="abc")
+
+
+def test_page_names_each_suite_of_another_commit():
+    sentence = (
+        "\nThe suites ran against Ottla 1.0 at commit `abc`, on 2027-01-02, with these exceptions: "
+        "`kcat` ran against Ottla 1.0 at commit `def`, on 2027-01-02.\n"
+    )
+
+    assert sentence in page_of(kcat="def", java="abc", grpc="abc")
 
 
 def test_page_names_the_version_that_was_tested_and_not_the_current_pin(clone):
     older = suite("kcat", Outcome.PASSED, title="kcat 1.0")
 
-    text = page.text(recorded(clone, older), record.Record(suites={}, results=()))
-
-    assert "| kcat 1.0 | `kcat` | 1 of 1 |" in text
+    assert "| kcat 1.0 | `kcat` | 1 of 1 |" in page.text(recorded(clone, older))
 
 
-def test_page_agrees_with_the_records():
-    records = (record.read(record.path(target)) for target in ("ottla", "kafka"))
-
-    assert page.PATH.read_text() == page.text(*records), "run python -m compat.page"
+def test_page_agrees_with_the_record():
+    assert page.PATH.read_text() == page.text(record.read(record.PATH)), "run python -m compat.page"
