@@ -300,7 +300,7 @@ bench-interfaces: $(BENCH) $(STREAMS) ## each feature through each interface, be
 	  $(if $(BASE),--base "$(BASE)") $(if $(DOCS),--docs)
 
 .PHONY: bench-manual
-bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 25 minutes; PIECES=1 ONLY=queues DOCS=1
+bench-manual: $(BENCH) ## bench-peers for the manual and the README, in resumable pieces of at most 25 minutes; PIECES=1 ONLY=writes DOCS=1
 	@$(PY) -m benchmarks.manual $(if $(ONLY),--only $(ONLY)) $(if $(PIECES),--pieces $(PIECES)) $(if $(DOCS),--docs)
 
 .PHONY: bench-celery

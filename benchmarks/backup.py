@@ -21,6 +21,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from benchmarks.machine import caption
+from compat.checkout import commit_if_clean
+from compat.installation import ROOT
 from ottla.client import Admin, NewTopic
 from ottla.client.admin.session import session_of
 from ottla.record.builder import BatchBuilder
@@ -117,6 +120,7 @@ def main() -> None:
             f"| {seconds['cp and sync'] / took_s:.2f} "
             f"| {max(each[step][1] for each in rounds) / 2**20:.0f} MiB |"
         )
+    print(f"\n{caption(commit_if_clean(ROOT))}")
 
 
 if __name__ == "__main__":

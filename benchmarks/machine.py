@@ -9,9 +9,11 @@ import statistics
 import tempfile
 import threading
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from benchmarks.report import Figure
+from ottla import __version__
 
 MIB = 1 << 20
 BATCH_BYTES = 64 << 10
@@ -28,6 +30,15 @@ def describe() -> str:
         f"{model}, {os.cpu_count()} cores, {platform.system()} {platform.release()}, "
         f"Python {platform.python_version()}"
     )
+
+
+def caption(
+    commit: str | None, peers: Sequence[str] = (), version: str = __version__, machine: str = ""
+) -> str:
+    """Return the line under a published table; by default, of this version and this machine."""
+    code = f"at commit `{commit}`" if commit else "in a modified checkout"
+    beside = f", beside {' and '.join(peers)}" if peers else ""
+    return f"Ottla {version} {code}{beside}. Machine: {machine or describe()}."
 
 
 def limits(directory: Path) -> list[Figure]:

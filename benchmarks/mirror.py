@@ -28,7 +28,7 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
 from benchmarks.hosts.network import Hosts, connected
-from benchmarks.machine import describe
+from benchmarks.machine import caption
 from benchmarks.processes import peak_mb
 from compat.checkout import commit_if_clean
 from compat.connect_jars import ensure_connect
@@ -179,9 +179,7 @@ def _compare(directory: Path, records: int) -> None:
         ("peak memory, MB", max(near_mb, far_mb), java_mb),
     ):
         print(f"| {name} | {ours:,.0f} | {theirs:,.0f} | {ours / theirs:.2f} |")
-    print(
-        f"\nKafka {KAFKA_VERSION}; {describe()}; commit {commit_if_clean(ROOT) or 'with changes'}"
-    )
+    print(f"\n{caption(commit_if_clean(ROOT), [f'Apache Kafka {KAFKA_VERSION}'])}")
 
 
 def main() -> int:

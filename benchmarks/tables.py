@@ -30,6 +30,9 @@ import confluent_kafka
 import msgspec
 import pandas as pd
 
+from benchmarks.machine import caption
+from compat.checkout import commit_if_clean
+from compat.installation import ROOT
 from ottla import tables
 from ottla.client import NewTopic, SchemaRegistry
 from ottla.client.blocking import Admin, Consumer, Producer
@@ -225,6 +228,7 @@ def main() -> None:
     ):
         for part in asked.only.split(","):
             PARTS[part](broker, int(1_000_000 * asked.scale), asked.rounds)
+    print(caption(commit_if_clean(ROOT)))
 
 
 if __name__ == "__main__":

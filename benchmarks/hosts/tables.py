@@ -73,19 +73,18 @@ DISTANCE: Final = {
 }
 
 
-def degraded_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+def degraded_table(rounds: Sequence[Round]) -> str:
     """Return a row per fault, probe and system. Ottla's figures that miss a goal are bold."""
     lines = [["fault, probe", "system", *(title for title, _ in _COLUMNS.values())]]
-    if with_goals:
-        goals = ("" if goal is None else f"≤ {goal:,}" for _, goal in _COLUMNS.values())
-        lines.append(["goal", "", *goals])
+    goals = ("" if goal is None else f"≤ {goal:,}" for _, goal in _COLUMNS.values())
+    lines.append(["goal", "", *goals])
     for work, system in itertools.product(DEGRADED_WORKS, SYSTEMS):
         if found := counted(rounds, work, system):
             cells = [work, f"{system}{doubt_mark(rounds, work, system)}"]
             for figure, (_, goal) in _COLUMNS.items():
                 summary = max if figure in ("unfinished", "not once") else statistics.median
                 value = summary(each.figures[figure] for each in found)
-                is_missed = with_goals and system == OTTLA and goal is not None and value > goal
+                is_missed = system == OTTLA and goal is not None and value > goal
                 cells.append(f"**{short(value)}**" if is_missed else short(value))
             lines.append(cells)
     return markdown(lines)

@@ -45,7 +45,7 @@ from benchmarks.interfaces.catalogue import (
 from benchmarks.interfaces.report import COLD_NOTE, Report, Selection, goals_table
 from benchmarks.interfaces.site import Run, Sites
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.peers import page
+from benchmarks.manual.tables import with_block
 from benchmarks.peers.bench import say
 from benchmarks.peers.scenarios import some_of
 from benchmarks.systems.apache_kafka import ApacheKafka
@@ -151,7 +151,7 @@ def main() -> int:
         say(f"FAILED {failure}")
     if options.docs:
         figures = choosing.section(commit, **reports)
-        _MANUAL.write_text(page.with_block(_MANUAL.read_text(), choosing.MARKER, figures))
+        _MANUAL.write_text(with_block(_MANUAL.read_text(), choosing.MARKER, figures))
     return conclude(has_failed=bool(turns.failures), not_run=sorted(turns.not_run))
 
 

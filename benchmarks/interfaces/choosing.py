@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from benchmarks import machine
 from benchmarks.interfaces.catalogue import AIOKAFKA, FRANZ, OTTLA, Entrant
 from benchmarks.interfaces.report import COLD, COLD_NOTE, Report
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.table import markdown
+from compat.installation import KAFKA_VERSION
 
 MARKER: Final = "make bench-interfaces DOCS=1"
 
@@ -53,7 +55,8 @@ def section(commit: str, plain: Report, secured: Report) -> str:
         lines.append([title, *cells])
     table = markdown(lines)
     note = f" {COLD_NOTE}" if COLD in table else ""
-    return f"{_METHOD}\n{table}\nCommit `{commit}`.{note}\n"
+    caption = machine.caption(commit, [f"Apache Kafka {KAFKA_VERSION}"])
+    return f"{_METHOD}\n{table}\n{caption}{note}\n"
 
 
 def _cell(reports: Sequence[Report], workload: str, entrant: Entrant) -> str:

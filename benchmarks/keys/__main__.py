@@ -2,14 +2,14 @@
 
 make bench-keys                         # everything
 make bench-keys ONLY=latency,rate       # about two minutes; the results of other rows stay
-make bench-keys ONLY=size,failover      # millions of keys, which are stored once for both
+make bench-keys ONLY=size,failover      # a million keys, which are stored once for both
 make bench-keys SYSTEMS=ottla,etcd      # some of ottla, etcd, nats
-make bench-keys TENFOLD=ottla,etcd      # which of them also get ten million keys; default: ottla
+make bench-keys TENFOLD=ottla,etcd      # these also get ten million keys, which two goals need
 make bench-keys SCALE=0.1 ROUNDS=1      # multiplies durations; below 1, also the numbers of keys
 make bench-keys ROUNDS=0 DOCS=1         # measure nothing; write the kept results into the manual
 
-The exit status is as for `make bench-peers`. DOCS=1 needs rounds of one commit, from a clean
-checkout. Runs with SCALE below 1 are not kept.
+The exit status is as for `make bench-peers`. DOCS=1 needs reliable rounds of one commit and
+machine, from a clean checkout. Runs with SCALE below 1 are not kept.
 """
 
 from __future__ import annotations
@@ -18,15 +18,18 @@ import argparse
 import signal
 import sys
 import tempfile
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
-from benchmarks.keys import scenarios
+from benchmarks import machine
+from benchmarks.keys import rows, scenarios
 from benchmarks.load.tool import BenchmarkError
+from benchmarks.manual.tables import Origin, UnpublishableError, with_block
 from benchmarks.peers import page
 from benchmarks.peers.bench import Bench, install, say
-from benchmarks.peers.results import Results
+from benchmarks.peers.results import Results, Round
 from benchmarks.peers.scenarios import some_of
 from benchmarks.systems.etcd import Etcd
 from benchmarks.systems.jetstream import JetStreamBuckets
@@ -49,18 +52,25 @@ def main() -> int:
         bench = _measure(options, Path(name).resolve())
         rounds = bench.results.read()
     if rounds:
-        print(page.report(page.KEYS, rounds, {}, with_goals=True))
+        print(page.report(page.KEYS, rounds, {}))
     if options.scale < 1:
         print(f"The large rows had {options.scale:g} times the stated numbers of keys.")
     if options.docs and (bench.failures or bench.not_run):
         say(f"{_MANUAL.name} is unchanged; ROUNDS=0 DOCS=1 writes what was measured")
     elif options.docs:
-        manual = _MANUAL.read_text()
-        section = page.for_manual(page.KEYS, rounds, manual)
-        _MANUAL.write_text(page.with_report(manual, page.KEYS, section))
+        _write_manual(rounds, Origin(bench.commit, machine.describe()))
     for failure in bench.failures:
         say(f"FAILED {failure}")
     return conclude(has_failed=bool(bench.failures), not_run=bench.not_run)
+
+
+def _write_manual(rounds: Sequence[Round], current: Origin) -> None:
+    try:
+        text = rows.FOR_MANUAL.text(rounds, current)
+    except UnpublishableError as error:
+        command = f"make bench-keys ONLY={','.join(error.scenarios)} DOCS=1"
+        raise BenchmarkError(f"{error}; repeat with `{command}`") from error
+    _MANUAL.write_text(with_block(_MANUAL.read_text(), rows.FOR_MANUAL.marker, text))
 
 
 def _measure(options: argparse.Namespace, directory: Path) -> Bench:
@@ -72,6 +82,7 @@ def _measure(options: argparse.Namespace, directory: Path) -> Bench:
         rounds=options.rounds,
         scale=options.scale,
         warm_up_max_s=0,
+        spare_rounds=2 if options.docs else 0,
         lead_in_s=0.2,
         not_run=not_run,
     )
@@ -97,7 +108,7 @@ def _options() -> argparse.Namespace:
     add = parser.add_argument
     add("--only", type=some_of(_SCENARIOS, {}), default=_SCENARIOS)
     add("--systems", type=some_of(_KINDS, {}), default=list(_KINDS))
-    add("--tenfold", type=some_of(_KINDS, {}), default=["ottla"])
+    add("--tenfold", type=some_of(_KINDS, {}), default=[])
     add("--rounds", type=int, default=3)
     add("--scale", type=float, default=1.0)
     add("--data", type=Path, help="a directory on the disk to measure")

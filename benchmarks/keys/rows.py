@@ -7,6 +7,7 @@ import statistics
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from benchmarks.manual import tables
 from benchmarks.peers.results import ETCD, NATS, OTTLA, Round, counted
 from benchmarks.peers.table import Row, doubt_mark, markdown, short
 
@@ -31,6 +32,22 @@ _ROWS: Final = {
 }
 WORKS: Final = {row.work for row in _ROWS.values()}
 
+_SCENARIO_OF: Final = {
+    **dict.fromkeys(ONE_CLIENT.values(), "latency"),
+    **dict.fromkeys(MANY_CLIENTS.values(), "rate"),
+    MILLION: "size",
+    FAILOVER: "failover",
+}
+FOR_MANUAL: Final = tables.Table(
+    "keys",
+    [tables.Column(system, system) for system in (OTTLA, ETCD, NATS)],
+    [
+        tables.Row(row.title, _SCENARIO_OF[row.work], row.work, row.figure)
+        for row in _ROWS.values()
+        if row.work != TEN_MILLION
+    ],
+)
+
 _GOALS: Final = (
     ("conditional append / plain write", "append", "/", "write", "≤", 1.3),
     ("read / plain write", "read", "/", "write", "<", 1),
@@ -48,7 +65,7 @@ _OPERATORS: Final = {
 }
 
 
-def table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+def table(rounds: Sequence[Round]) -> str:
     """Return Markdown, with the rows and columns that were measured."""
     versions = {each.system: each.version for each in rounds}
     systems = [system for system in (OTTLA, ETCD, NATS) if system in versions]
@@ -58,7 +75,7 @@ def table(rounds: Sequence[Round], *, with_goals: bool) -> str:
         if any(cells):
             lines.append([row.title, *cells])
     goals = [["Ottla", "measured", "goal"], *_verdicts(rounds)]
-    return markdown(lines) + (f"\n{markdown(goals)}" if with_goals else "")
+    return f"{markdown(lines)}\n{markdown(goals)}"
 
 
 def _median(rounds: Sequence[Round], row: Row, system: str) -> float | None:

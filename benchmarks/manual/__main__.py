@@ -1,12 +1,12 @@
 """Measures the manual's comparisons in pieces of at most 25 minutes; run it alone, on Debian.
 
-make bench-manual                   # all that lacks a reliable figure of this commit
+make bench-manual                   # all that lacks a reliable figure of this commit and machine
+make bench-manual ONLY=writes       # the same, but only within this piece
 make bench-manual PIECES=3          # only the next three pieces; the first three fill the README
-make bench-manual ONLY=writes       # this piece, even if it has finished
-make bench-manual PIECES=0 DOCS=1   # write what has finished into docs/benchmarks.md and README.md
+make bench-manual PIECES=0 DOCS=1   # write the finished tables of docs/benchmarks.md and README.md
 
 Measuring needs a clean checkout, and a changed README is a change, so write the pages last.
-The exit status is as for `make bench-peers`.
+The exit status is as for `make bench-peers`. It is also 1 if DOCS=1 could not write a table.
 """
 
 from __future__ import annotations
@@ -17,10 +17,12 @@ import sys
 import time
 from typing import Final
 
+from benchmarks import machine
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.manual import pieces, sections
+from benchmarks.manual import pages, pieces
 from benchmarks.manual.pieces import PIECES
-from benchmarks.peers import page, plots
+from benchmarks.manual.tables import Origin
+from benchmarks.peers import plots
 from benchmarks.peers.bench import say
 from benchmarks.peers.scenarios import some_of
 from compat.checkout import NoCommitError, clean_commit, commit_if_clean
@@ -38,42 +40,29 @@ def main() -> int:
     """Measure, list what is left, and write the pages."""
     options = _options()
     statuses = _measure(options.only, options.pieces) if options.pieces else {}
-    commit = commit_if_clean(ROOT)
-    for name in PIECES if commit else ():
-        left = ", ".join(pieces.due(_RESULTS, name, commit))
-        print(f"{name:<15} {f'to measure: {left}' if left else f'finished at {commit}'}")
-    if options.docs and any(statuses.values()):
-        say("the pages are unchanged; PIECES=0 DOCS=1 writes what has finished")
-    elif options.docs:
-        _write_pages()
+    origin = Origin(commit_if_clean(ROOT), machine.describe())
+    due = pieces.due(_RESULTS, origin)
+    for name in PIECES if origin.commit else ():
+        state = f"to measure: {', '.join(due[name])}" if name in due else "finished"
+        print(f"{name:<12} {state}")
+    rounds = pieces.finished_rounds(_RESULTS)
+    problems = pages.write(ROOT, rounds, origin, plots.draw) if options.docs else []
+    for problem in problems:
+        say(problem)
     return conclude(
-        has_failed=bool(set(statuses.values()) - {0, NOT_RUN_STATUS}),
+        has_failed=bool(problems or set(statuses.values()) - {0, NOT_RUN_STATUS}),
         not_run=[f"the piece {name}" for name in statuses if statuses[name] == NOT_RUN_STATUS],
     )
 
 
 def _measure(only: list[str] | None, count: int) -> dict[str, int]:
-    commit, statuses = clean_commit(ROOT), {}
-    due = {
-        name: PIECES[name].scenarios if only else pieces.due(_RESULTS, name, commit)
-        for name in only or PIECES
-    }
-    for name in [each for each in due if due[each]][:count]:
+    due, statuses = pieces.due(_RESULTS, Origin(clean_commit(ROOT), machine.describe())), {}
+    for name in [each for each in due if each in (only or PIECES)][:count]:
         began_s = time.monotonic()
         command = [*_PEERS, "--only", ",".join(due[name]), *PIECES[name].arguments.split()]
         statuses[name] = pieces.run(command, _RESULTS / name)
         say(f"piece {name}: exit status {statuses[name]} after {time.monotonic() - began_s:.0f} s")
     return statuses
-
-
-def _write_pages() -> None:
-    rounds = pieces.finished_rounds(_RESULTS)
-    manual, readme = ROOT / "docs" / "benchmarks.md", ROOT / "README.md"
-    manual.write_text(sections.filled_page(manual.read_text(), rounds))
-    for part in (page.DEGRADED, page.BROKERS):
-        if (own := part.select(rounds)) and pieces.is_reliable(own):
-            plots.draw(own, manual.parent)
-    readme.write_text(sections.filled_readme(readme.read_text(), manual.read_text()))
 
 
 def _options() -> argparse.Namespace:

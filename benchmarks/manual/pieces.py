@@ -8,14 +8,16 @@ interrupted are never used.
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from benchmarks.manual.rows import MANUAL
+from benchmarks.manual.tables import Origin
 from benchmarks.peers.bench import say
-from benchmarks.peers.results import Results, Round, counted
+from benchmarks.peers.results import Results, Round
 
 PIECE_MAX_S: Final = 25 * 60
 
@@ -28,26 +30,24 @@ class Piece(msgspec.Struct, frozen=True):
 
 
 PIECES: Final = {
-    # These three measure the README's table and the plot, in 30 to 40 minutes on two cores.
+    # The first three measure the README's table.
     "hosts": Piece(
         ["degraded", "zones"],
         "--faults disk-100ms,link-200ms --clients kafka --duration 25 --rounds 1 --warm 130",
     ),
     "start": Piece(["start"]),
     "writes": Piece(
-        ["waiting", "lone", "publish", "java", "tasks", "three", "queues", "failover"],
+        ["waiting", "lone", "publish", "light", "tasks", "three", "queues", "failover"],
         "--workers 16 --warm 180",
     ),
+    "secured": Piece(["secured-waiting", "secured-lone"], "--warm 180"),
+    "neighbours": Piece(
+        ["neighbours"],
+        "--systems ottla --probes kafka --neighbours idle,fanout,replay,bulk,storm-kafka "
+        "--rounds 2",
+    ),
+    "overload": Piece(["overload"], "--systems ottla --probes kafka --shapes rollout --rounds 1"),
     "brokers": Piece(["brokers"], "--systems ottla"),
-    "paced": Piece(["light", "batched"]),
-    "coordinators": Piece(["transaction", "commit"], "--rounds 5 --warm 400"),
-    "secured": Piece(["secured-waiting", "secured-lone"], "--rounds 5 --warm 400"),
-    "bulk-one": Piece(["one"]),
-    "readers": Piece(["neighbours"], "--neighbours idle,fanout,replay --warm 140"),
-    "writers": Piece(["neighbours"], "--neighbours bulk,deploy,backup --warm 140"),
-    "storm": Piece(["neighbours"], "--neighbours storm-kafka"),
-    "overload": Piece(["overload"], "--systems ottla --rounds 1"),
-    "overload-kafka": Piece(["overload"], "--shapes rollout --systems kafka --rounds 1"),
 }
 """The most important pieces come first."""
 
@@ -64,19 +64,19 @@ def run(command: Sequence[str], directory: Path, *, limit_s: float = PIECE_MAX_S
             process.terminate()  # it then stops its brokers
 
 
-def due(root: Path, name: str, commit: str) -> list[str]:
-    """Return the scenarios of a piece that lack a reliable figure of this commit."""
-
-    def is_done(scenario: str) -> bool:
-        rounds = Results(root / name).read_finished(scenario)
-        return {each.commit for each in rounds} == {commit} and is_reliable(rounds)
-
-    return [each for each in PIECES[name].scenarios if not is_done(each)]
+def due(root: Path, origin: Origin) -> dict[str, list[str]]:
+    """Return, by piece, the scenarios that lack a reliable figure of this commit and machine."""
+    rounds = finished_rounds(root)
+    return by_piece({scenario for table in MANUAL for scenario in table.due(rounds, origin)})
 
 
-def is_reliable(rounds: Sequence[Round]) -> bool:
-    """Return whether every system has a round without doubts at every work."""
-    return not any(counted(rounds, each.work, each.system)[0].doubts for each in rounds)
+def by_piece(scenarios: Collection[str]) -> dict[str, list[str]]:
+    """Return the scenarios by the name of their piece."""
+    return {
+        name: own
+        for name, piece in PIECES.items()
+        if (own := [each for each in piece.scenarios if each in scenarios])
+    }
 
 
 def finished_rounds(root: Path) -> list[Round]:

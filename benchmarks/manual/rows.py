@@ -1,122 +1,188 @@
-"""The rows of the manual's tables, and how each table was measured.
+"""The tables of docs/benchmarks.md and the README. The pages explain how each is measured.
 
-They are fixed before anything is measured, so losses appear just as wins do.
+The rows are fixed before anything is measured, so losses appear just as wins do.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from benchmarks.hosts import degraded, distance
-from benchmarks.peers.page import Heading
-from benchmarks.peers.table import Row
+from benchmarks.manual.tables import Column, Row, Table
+from benchmarks.peers import brokers
+from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA
+from benchmarks.sharing.catalogue import NEIGHBOURS, Cluster, neighbour_work, overload_work
 
-_ZONES: Final = distance.work_of(*distance.ZONES)
-_SLOW_DISK: Final = degraded.work_of("disk-100ms", "kafka")
-_SLOW_LINKS: Final = degraded.work_of("link-200ms", "kafka")
+_OTTLA: Final = Column("Ottla", OTTLA)
+_KAFKA: Final = Column("Kafka, default", KAFKA)
+_SYNCED: Final = Column("Kafka, `flush.messages=1`", SYNCED_KAFKA)
+_NATS: Final = Column("NATS", NATS)
+_BESIDE_KAFKA: Final = (_OTTLA, _KAFKA, _SYNCED)
+_PEERS: Final = (_KAFKA, _SYNCED, _NATS)
+_OWN_RATE: Final = Column("neighbour's records/s or logins/s", OTTLA, "own rate")
 
-ROWS: Final = {
-    Heading.LATENCY: (
-        Row("one record at a time, median", "lone", "p50"),
-        Row("... p99", "lone", "p99"),
-        Row("... secured, median", "secured-lone", "p50"),
-        Row("across zones, median", _ZONES, "lone p50"),
-        Row(f"... at {distance.RATE} records/s", _ZONES, "p50"),
-        Row("200 records/s, median", "light", "end-to-end p50"),
-        Row("... p99", "light", "end-to-end p99"),
-        Row("... cores used, %", "light", "cores %"),
-        Row("5,000 records/s, median", "batched", "end-to-end p50"),
-        Row("... p99", "batched", "end-to-end p99"),
-        Row("... cores used, %", "batched", "cores %"),
-        Row("transaction of 100 records, median", "transaction", "p50"),
-        Row("offset commit, median", "commit", "p50"),
-    ),
-    Heading.DEGRADED: (
-        Row("healthy, p90", _SLOW_LINKS, "healthy p90"),
-        Row("syncs take 100 ms, p90", _SLOW_DISK, "degraded p90"),
-        Row("... slowest write", _SLOW_DISK, "slowest"),
-        Row("round trips take 200 ms, p90", _SLOW_LINKS, "degraded p90"),
-        Row("... slowest write", _SLOW_LINKS, "slowest"),
-    ),
-    Heading.THROUGHPUT: (
-        Row("`waiting`: 64 clients, records/s", "waiting", "records/s"),
-        Row("... secured", "secured-waiting", "records/s"),
-        Row("... brokers' CPU per record, µs", "waiting", "brokers us"),
-        Row("... largest broker's memory, MB", "waiting", "MB"),
-        Row("`tasks`: 64 Python tasks, records/s", "tasks", "records/s"),
-        Row("`java`: records/s", "java", "records/s"),
-        Row("... brokers' CPU per record, µs", "java", "brokers us"),
-    ),
-    Heading.BULK: (
-        Row("three replicas, writing", "three produce 1000", "MB/s"),
-        Row("... 100-byte records", "three produce 100", "MB/s"),
-        Row("one broker, writing", "one produce 1000", "MB/s"),
-        Row("one broker, reading", "one consume 1000", "MB/s"),
-    ),
-    Heading.QUEUES: (
-        Row("16 workers, jobs/s", "jobs 16", "records/s"),
-        Row("... with `ottla.client.Worker`", "worker 16", "records/s"),
-        Row("send to start, median, ms", "jobs 16", "p50"),
-        Row("... p99", "jobs 16", "p99"),
-        Row("scheduled jobs' lateness, p99, ms", "scheduled", "p99"),
-    ),
-    Heading.OPERATION: (
-        Row("fail-over, s", "failover", "s"),
-        Row("start of three empty brokers, s", "start", "s"),
-        Row("an idle broker's memory, MB", "idle", "MB"),
-    ),
-}
-METHODS: Final = {
-    Heading.LATENCY: f"""\
-Times are milliseconds until a write is acknowledged. *Across zones* means that a round trip between
-brokers takes {distance.ZONES[0]} ms, and a sync {distance.ZONES[1]} ms.
+_zones = partial(Row, scenario="zones", work=distance.work_of(*distance.ZONES))
+_slow_disk = partial(Row, scenario="degraded", work=degraded.work_of("disk-100ms", "kafka"))
+_slow_links = partial(Row, scenario="degraded", work=degraded.work_of("link-200ms", "kafka"))
+_bulk = partial(Row, scenario="three", work="three produce 1000")
+_jobs = partial(Row, scenario="queues", work="jobs 16")
+_overload = partial(Row, scenario="overload", work=overload_work("rollout"))
 
-The rows for 200 and 5,000 records/s are *end to end* instead: they count from when a record was due
-to be sent until a consumer has it. The first load has ten clients without linger. The second has
-one client, one partition, and a linger of 5 ms.
-""",
-    Heading.DEGRADED: f"""\
-At first, all links and syncs take 1 ms. Then those of one broker, not the controller, become slow.
-librdkafka writes {degraded.RATE} records/s to {degraded.PARTITIONS} partitions, with its linger \
-of 5 ms.
-Times are milliseconds, from a single round. The p90 during a fault leaves out the fault's first
-{degraded.ONSET_S:g} s, which the slowest write includes.
-""",
-    Heading.THROUGHPUT: """\
-These loads have small batches. In `waiting`, each client waits for a record's acknowledgement
-before it sends the next. In `tasks`, the asyncio tasks of one Python process do the same, with
-`ottla.client` on Ottla and aiokafka on Kafka. `java` is Kafka's `ProducerPerformance` with its
-defaults and records of 1 KB.
-""",
-    Heading.BULK: """\
-Figures are MB/s, measured over 1.5 s. One librdkafka client sends records of 1 KB to four
-partitions, in large batches. On NATS, one nats.c client sends them to four streams. Reads come from
-the page cache.
-""",
-    Heading.QUEUES: """\
-Workers drain a backlog of 100-byte jobs that do nothing, from one partition or stream. They use
-confluent-kafka, or nats-py on NATS. Latency is measured at 500 jobs/s.
-""",
-    Heading.OPERATION: """\
-Fail-over lasts from `kill -9` of a leader until a write is acknowledged. Ottla detects the crash by
-its closed connections; if a machine goes silent instead, fail-over takes about 3 s. Kafka has the
-heap of 1 GB that its start script sets.
-""",
-}
 
-README_ROWS: Final = (
-    Row("Median latency of a single write, ms", "lone", "p50"),
-    Row("Median latency of a single write across zones, ms", _ZONES, "lone p50"),
-    Row("64 clients that wait for every record, records/s", "waiting", "records/s"),
-    Row("64 waiting tasks in one Python process, records/s", "tasks", "records/s"),
-    Row("Bulk writes in large batches, MB/s", "three produce 1000", "MB/s"),
-    Row("Slowest write when one broker's disk becomes slow, ms", _SLOW_DISK, "slowest"),
-    Row("Pause of writes after a leader is killed, s", "failover", "s"),
-    Row("Memory of an idle broker, MB", "idle", "MB"),
+def _row(title: str, scenario: str, figure: str) -> Row:
+    """Return a row of a scenario that has only one work."""
+    return Row(title, scenario, scenario, figure)
+
+
+def _neighbour(name: str) -> Row:
+    title, without = f"`{name}`: {NEIGHBOURS[name].title}", [_OWN_RATE] * (name == "idle")
+    return Row(title, "neighbours", neighbour_work(name, "kafka"), without=without)
+
+
+def _alone(cluster: Cluster) -> Row:
+    return Row(f"**{cluster.value}**", "neighbours", cluster.value, without=[_OWN_RATE])
+
+
+README: Final = Table(
+    "performance",
+    _BESIDE_KAFKA,
+    (
+        _row("Median latency of a single write, ms", "lone", "p50"),
+        _zones("Median latency of a single write across zones, ms", figure="lone p50"),
+        _row("64 Kafka clients that wait for every record, records/s", "waiting", "records/s"),
+        _row("64 gRPC clients that wait for every `Publish`, records/s", "publish", "records/s"),
+        _row("64 waiting Python tasks, `ottla.client` over gRPC, records/s", "tasks", "records/s"),
+        _bulk("Bulk writes in large batches, MB/s", figure="MB/s"),
+        _slow_disk("Slowest write when one broker's disk becomes slow, ms", figure="slowest"),
+        Row("Pause of writes after a leader is killed, s", "failover", "failover", "s", [_SYNCED]),
+        Row("Memory of an idle broker, MB", "start", "idle", "MB", [_SYNCED]),
+    ),
+    is_summary=True,
 )
-"""Each of these rows repeats the medians of one of :data:`ROWS`."""
-README_METHOD: Final = """\
-Three brokers and their clients shared two cores, and wrote with `acks=all`. The best figure of each
-row is bold. Ottla syncs every replica to disk before it acknowledges a write. Apache Kafka does
-that only with `flush.messages=1`; by default, it relies on replication instead.
-"""
+"""Each of its rows is also in one of :data:`MANUAL`."""
+
+MANUAL: Final = (
+    Table(
+        "latency",
+        _BESIDE_KAFKA,
+        (
+            _row("one record at a time, median, ms", "lone", "p50"),
+            _row("... p99", "lone", "p99"),
+            _row("200 records/s, end to end, median, ms", "light", "end-to-end p50"),
+            _row("... p99", "light", "end-to-end p99"),
+            _row("... cores used, %", "light", "cores %"),
+        ),
+    ),
+    Table(
+        "zones",
+        _BESIDE_KAFKA,
+        (
+            _zones("one record at a time, median, ms", figure="lone p50"),
+            _zones(f"{distance.RATE} records/s, median, ms", figure="p50"),
+        ),
+    ),
+    Table(
+        "degraded",
+        _BESIDE_KAFKA,
+        (
+            _slow_links("healthy, p90, ms", figure="healthy p90"),
+            _slow_disk("syncs take 100 ms, p90", figure="degraded p90"),
+            _slow_disk("... slowest write", figure="slowest"),
+            _slow_links("round trips take 200 ms, p90", figure="degraded p90"),
+            _slow_links("... slowest write", figure="slowest"),
+        ),
+        has_plot=True,
+    ),
+    Table(
+        "throughput",
+        _BESIDE_KAFKA,
+        (
+            _row("`waiting`: 64 Kafka clients, records/s", "waiting", "records/s"),
+            _row("... brokers' CPU per record, µs", "waiting", "brokers us"),
+            _row("... largest broker's memory, MB", "waiting", "MB"),
+            _row("`publish`: 64 gRPC clients, records/s", "publish", "records/s"),
+            _row("... brokers' CPU per record, µs", "publish", "brokers us"),
+            _row("`tasks`: 64 Python tasks, records/s", "tasks", "records/s"),
+        ),
+    ),
+    Table(
+        "secured",
+        _BESIDE_KAFKA,
+        (
+            _row("one record at a time, median, ms", "secured-lone", "p50"),
+            _row("64 waiting Kafka clients, records/s", "secured-waiting", "records/s"),
+            _row("... brokers' CPU per record, µs", "secured-waiting", "brokers us"),
+        ),
+    ),
+    Table(
+        "bulk",
+        (_OTTLA, *_PEERS),
+        (
+            _bulk("records of 1 KB, MB/s", figure="MB/s"),
+            _bulk("... brokers' CPU per MB, ms", figure="ms/MB"),
+            Row("records of 100 bytes, MB/s", "three", "three produce 100", "MB/s"),
+        ),
+    ),
+    Table(
+        "queues",
+        (_OTTLA, *_PEERS),
+        (
+            _jobs("16 workers, jobs/s", figure="records/s"),
+            Row("... with `ottla.client.Worker`", "queues", "worker 16", "records/s", _PEERS),
+            _jobs("send to start, median, ms", figure="p50"),
+            _jobs("... p99", figure="p99"),
+            Row("scheduled jobs' lateness, p99, ms", "queues", "scheduled", "p99", _PEERS),
+        ),
+    ),
+    Table(
+        "operation",
+        (_OTTLA, _KAFKA, _NATS),
+        (
+            _row("fail-over, s", "failover", "s"),
+            _row("start of three empty brokers, s", "start", "s"),
+            Row("an idle broker's memory, MB", "start", "idle", "MB"),
+        ),
+    ),
+    Table(
+        "neighbours",
+        (
+            Column("median write, ms", OTTLA, "p50"),
+            Column("end to end, p99, ms", OTTLA, "end-to-end p99"),
+            Column("broker's CPU, %", OTTLA, "CPU %"),
+            _OWN_RATE,
+        ),
+        (
+            _alone(Cluster.PLAIN),
+            *map(_neighbour, ("idle", "fanout", "replay", "bulk")),
+            _alone(Cluster.SECURED),
+            _neighbour("storm-kafka"),
+        ),
+    ),
+    Table(
+        "overload",
+        (_OTTLA,),
+        (
+            _overload("median write before the start, ms", figure="median ms before"),
+            _overload("... during the minute", figure="median write ms"),
+            _overload("... 10 s afterwards", figure="median ms 10 s after"),
+            _overload("slowest write, ms", figure="slowest write ms"),
+            _overload("writes never acknowledged", figure="writes unacknowledged"),
+            _overload("broker sessions lost", figure="sessions lost"),
+            _overload("in-sync sets shrunk", figure="in-sync sets shrunk"),
+            _overload("consumers that lost partitions", figure="members that lost partitions"),
+            _overload("consumers that received nothing", figure="consumers without a record"),
+            _overload("records delivered, % of those written in the minute", figure="delivered %"),
+            _overload("a broker's peak memory, MB", figure="MB at peak"),
+        ),
+    ),
+    Table(
+        "brokers",
+        (
+            Column("CPU of all brokers per record, µs", OTTLA, "brokers us"),
+            Column("an idle broker's CPU, % of a core", OTTLA, "idle %"),
+        ),
+        [Row(f"{size} brokers", "brokers", brokers.work_of(size)) for size in brokers.SIZES],
+        has_plot=True,
+    ),
+)

@@ -86,10 +86,10 @@ def _report(rounds: Sequence[Round], parts: Sequence[page.Part], directory: Path
     texts = []
     for part in page.PARTS:
         if own := part.select(rounds):
-            text = page.report(part, own, plots.draw(own, directory), with_goals=True)
+            text = page.report(part, own, plots.draw(own, directory))
             texts.append(f"## {part.heading}\n\n{text}")
             if part in parts:
-                print(page.report(part, own, {}, with_goals=True))
+                print(page.report(part, own, {}))
     (directory / "report.md").write_text("\n".join(texts))
     say(f"rounds, report and plots are in {directory}")
 

@@ -1,43 +1,25 @@
-"""The report: how it was measured, the table and the plots; alone, or within a page.
+"""The report of a run: how it was measured, the tables and the plots.
 
-The report has parts, each of which names its own command and commit. In a page, generated text
-stands between two markers, so one section can be measured again while the others stay.
+The report has parts, each of which names its own command and commit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
 from functools import partial
 from typing import Final
 
 from benchmarks.hosts import degraded, distance
 from benchmarks.hosts import tables as host_tables
 from benchmarks.keys import rows as key_rows
-from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import brokers, ordinary_rows, queue_rows
 from benchmarks.peers.bench import DISTURBED_SHARE
 from benchmarks.peers.curve import BUFFERED_RECORDS
-from benchmarks.peers.results import OTTLA, Round
+from benchmarks.peers.results import Round
 from benchmarks.peers.table import SECTIONS, Sections, table
 from benchmarks.sharing import neighbours, overload, tables
 from benchmarks.systems.kafka_protocol import RULES
-
-
-class Heading(StrEnum):
-    """The generated sections of docs/benchmarks.md in their order, and the one after them."""
-
-    LATENCY = "How long does a write take?"
-    DEGRADED = "What does a degraded machine cost?"
-    THROUGHPUT = "How many records per second?"
-    BULK = "How fast is bulk data?"
-    QUEUES = "How fast are queues?"
-    KEYS = "Keys"
-    OPERATION = "What about fail-over, start and memory?"
-    NEIGHBOURS = "Do neighbours slow an application down?"
-    OVERLOAD = "What happens under overload?"
-    BACKUPS = "How fast are backups and the archive?"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +30,7 @@ class Part:
     command: str
     method: str
     sections: Sections = field(default_factory=dict)
-    own_table: Callable[..., str] | None = None
+    own_table: Callable[[Sequence[Round]], str] | None = None
     """Renders the rounds of ``own_works``, in place of sections."""
     own_works: Collection[str] = ()
 
@@ -178,7 +160,7 @@ sent one second ahead. A figure is the median of its rounds, with the lowest and
 """,
 )
 KEYS: Final = Part(
-    heading=Heading.KEYS,
+    heading="Keys",
     command="make bench-keys",
     own_table=key_rows.table,
     own_works=key_rows.WORKS,
@@ -224,15 +206,13 @@ or a JVM was not warm. ‡ That was so in every round: do not rely on the figure
 """
 
 
-def report(
-    part: Part, rounds: Sequence[Round], plots: Mapping[str, str], *, with_goals: bool
-) -> str:
+def report(part: Part, rounds: Sequence[Round], plots: Mapping[str, str]) -> str:
     """Return Markdown; ``plots`` has the title of each by its file."""
     machines = " and on ".join(sorted({each.machine for each in rounds}))
     origins = " and ".join(sorted({_commit_and_date(each) for each in rounds}))
     method = f"Measured by `{part.command}` on {machines},\n{origins}.\n{part.method}"
     render = part.own_table or partial(table, sections=part.sections)
-    texts = [method, render(rounds, with_goals=with_goals)]
+    texts = [method, render(rounds)]
     if any(each.doubts for each in rounds):
         texts.append(_MARKS)
     return "\n".join([*texts, *(f"![{title}]({file})\n" for file, title in plots.items())])
@@ -241,76 +221,3 @@ def report(
 def _commit_and_date(found: Round) -> str:
     commit = f"at commit `{found.commit}`" if found.commit else "at an unknown commit"
     return f"{commit} on {found.date}" if found.date else commit
-
-
-def why_not_publishable(rounds: Sequence[Round]) -> str | None:
-    """Return why rounds may not go into the manual; ``None`` if they are all of one commit."""
-    commits = {each.commit for each in rounds}
-    if not commits:
-        return "nothing was measured"
-    if None in commits:
-        return "some rounds are of a modified checkout; measure them again in a clean one"
-    if len(commits) > 1:
-        return f"the rounds are of {len(commits)} commits; measure all scenarios at one"
-    return None
-
-
-def origin(rounds: Sequence[Round], page: str) -> str:
-    """Return their commit, and any machine or peer's version that the page's introduction lacks.
-
-    Raises :exc:`BenchmarkError` unless they may be published.
-    """
-    if reason := why_not_publishable(rounds):
-        raise BenchmarkError(f"the manual is unchanged: {reason}")
-    introduction = page.partition("<!--")[0]
-    peers = {each.system: each.version for each in rounds if each.system != OTTLA}
-    others = {each.machine for each in rounds if each.machine not in introduction}
-    others |= {
-        f"{name} {version}" for name, version in peers.items() if version not in introduction
-    }
-    return ", ".join([f"`{rounds[0].commit}`", *sorted(others)])
-
-
-def for_manual(part: Part, rounds: Sequence[Round], page: str) -> str:
-    """Return the section of a part that has its own table. Raises :exc:`BenchmarkError`."""
-    assert part.own_table
-    own_table = part.own_table(rounds, with_goals=False)
-    if "‡" in own_table:
-        raise BenchmarkError("the manual is unchanged: measure the figures with ‡ again")
-    return f"{part.method}\n{own_table}\nCommit {origin(rounds, page)}.\n"
-
-
-def with_report(page: str, part: Part, text: str) -> str:
-    """Return a page with the report of a part that is also one of its sections."""
-    return with_section(page, Heading(part.heading), f"{part.command} DOCS=1", text)
-
-
-def with_section(page: str, heading: Heading, marker: str, text: str) -> str:
-    """Return a page with the text in a section, which is added at its place if it is missing."""
-    begin, end = _markers(marker)
-    if begin not in page and end not in page:
-        order = list(Heading)
-        later = (page.find(f"\n## {each}\n") for each in order[order.index(heading) + 1 :])
-        place = next((each for each in later if each >= 0), len(page))
-        page = f"{page[:place]}\n## {heading}\n\n{begin}{end}\n{page[place:]}"
-    return with_block(page, marker, text)
-
-
-def block(page: str, marker: str) -> str:
-    """Return the text between two markers; none if they are missing."""
-    begin, end = _markers(marker)
-    return page.partition(begin)[2].partition(end)[0]
-
-
-def with_block(page: str, marker: str, text: str) -> str:
-    """Return a page with the text between two existing markers."""
-    begin, end = _markers(marker)
-    before, _, rest = page.partition(begin)
-    _, found, after = rest.partition(end)
-    if not found:
-        raise BenchmarkError(f"the page needs {begin}, and after it {end}")
-    return f"{before}{begin}\n\n{text}\n{end}{after}"
-
-
-def _markers(name: str) -> tuple[str, str]:
-    return f"<!-- begin: {name} -->", f"<!-- end: {name} -->"

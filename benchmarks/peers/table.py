@@ -1,4 +1,4 @@
-"""A table: a row for each work, a column for each system. Goals are not for the manual."""
+"""A table: a row for each work, a column for each system."""
 
 from __future__ import annotations
 
@@ -83,18 +83,18 @@ SECTIONS: Final[Sections] = {
 }
 
 
-def table(rounds: Sequence[Round], sections: Sections, *, with_goals: bool) -> str:
+def table(rounds: Sequence[Round], sections: Sections) -> str:
     """Return Markdown, with the rows and columns that there are rounds of."""
     versions = {each.system: each.version for each in rounds}
     systems = [system for system in (*SYSTEMS, LIMIT) if system in versions]
     head = ["", *(f"{system} {versions[system]}".strip() for system in systems), "Ottla / Kafka"]
-    head += ["goal"] * with_goals
+    head.append("goal")
     lines = [head]
     for title, rows in sections.items():
         measured = [row for row in rows if any(each.work == row.work for each in rounds)]
         if measured:
             lines.append([f"**{title}**", *[""] * (len(head) - 1)])
-            lines += [_cells(row, rounds, systems)[: len(head)] for row in measured]
+            lines += [_cells(row, rounds, systems) for row in measured]
     return markdown(lines)
 
 

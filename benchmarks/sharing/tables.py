@@ -1,7 +1,4 @@
-"""The tables of the two scenarios, with several figures per row.
-
-The manual's omit the goals, and what is there only to judge them.
-"""
+"""The tables of the two scenarios, with several figures per row."""
 
 from __future__ import annotations
 
@@ -79,7 +76,7 @@ class _Medians:
         return [name for name, goal in goals.items() if self.figures.get(name, 0) > goal]
 
 
-def neighbours_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+def neighbours_table(rounds: Sequence[Round]) -> str:
     """Return Markdown, with a row per neighbour."""
     head = ["neighbour", f"{KAFKA}, ms", "Ottla, ms", "× alone", "`ottla.client`, ms", "× alone"]
     head += ["added CPU, %", "neighbour's rate", "... on Kafka", "goals: 2 / 4 × alone"]
@@ -91,12 +88,11 @@ def neighbours_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
         either = ours if ours.rounds else client
         cells = [kafka.cell(*_LATENCY, after=kafka.mark)]
         for each in (ours, client):
-            ratios = each.cell(*_RATIO_GOALS) if with_goals else ""
-            cells += [each.cell(*_LATENCY, after=each.mark), ratios]
+            cells += [each.cell(*_LATENCY, after=each.mark), each.cell(*_RATIO_GOALS)]
         cells += [either.cell("added CPU %"), _own_rate(either, unit)]
         missed = ours.above(_RATIO_GOALS)
         missed += [each + PROBES["ottla"] for each in client.above(_RATIO_GOALS)]
-        is_judged = with_goals and unit and either.rounds
+        is_judged = unit and either.rounds
         verdict = _verdict(missed, ours.mark + client.mark) if is_judged else ""
         rows.append([title, *cells, _own_rate(kafka, unit), verdict])
     return _without_blanks(head, rows)
@@ -117,7 +113,7 @@ def _neighbour_titles() -> Iterator[tuple[str, str, str]]:
                 yield name, f"`{name}`: {each.title}", each.unit
 
 
-def overload_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
+def overload_table(rounds: Sequence[Round]) -> str:
     """Return Markdown, with a column per shape and system."""
     columns = {
         (shape, system): _Medians(rounds, overload_work(shape), system)
@@ -128,14 +124,12 @@ def overload_table(rounds: Sequence[Round], *, with_goals: bool) -> str:
     rows = [
         [title, *(each.cell(*figures) for each in columns.values())]
         for title, figures in _OVERLOAD_ROWS.items()
-        if with_goals or not title.endswith(PROBES["ottla"])
     ]
-    if with_goals:
-        verdicts = (
-            _overload_verdict(shape, each) if system == OTTLA and each.rounds else ""
-            for (shape, system), each in columns.items()
-        )
-        rows.append(["goals", *verdicts])
+    verdicts = (
+        _overload_verdict(shape, each) if system == OTTLA and each.rounds else ""
+        for (shape, system), each in columns.items()
+    )
+    rows.append(["goals", *verdicts])
     return _without_blanks(head, rows)
 
 

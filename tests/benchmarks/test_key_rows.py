@@ -21,8 +21,8 @@ def rate(work, per_s, *, system=OTTLA, doubts=()):
     ],
 )
 def test_conditional_rate_is_judged_against_ottlas_plain_rate(appends, ending):
-    assert rows.table([rate("write", 1_000), appends], with_goals=True).endswith(ending)
+    assert rows.table([rate("write", 1_000), appends]).endswith(ending)
 
 
 def test_rate_of_zero_gets_no_verdict():
-    assert rows.table([rate("write", 0), rate("append", 0)], with_goals=True).endswith("| --: |\n")
+    assert rows.table([rate("write", 0), rate("append", 0)]).endswith("| --: |\n")

@@ -1,168 +1,186 @@
-"""The manual shows finished and reliable measurements, wins and losses alike, with commits."""
+"""A published table is whole, reliable, and of one commit on one machine, whoever wins."""
 
-import random
-import re
+import shutil
 import sys
 from collections import defaultdict
 
 import pytest
 
 from benchmarks.hosts import degraded
+from benchmarks.keys.rows import FOR_MANUAL as KEYS
 from benchmarks.load.tool import BenchmarkError
-from benchmarks.manual import pieces
-from benchmarks.manual.rows import README_ROWS, ROWS
-from benchmarks.manual.sections import filled_page, filled_readme
-from benchmarks.peers.page import Heading
-from benchmarks.peers.results import KAFKA, NATS, OTTLA, SYNCED_KAFKA, Results, Round
-from benchmarks.sharing import tables
-from benchmarks.sharing.catalogue import NEIGHBOURS, neighbour_work, overload_work
+from benchmarks.manual import pages, pieces
+from benchmarks.manual.rows import MANUAL, README
+from benchmarks.manual.tables import Column, Origin, Row, Table, UnpublishableError, with_block
+from benchmarks.peers.results import KAFKA, OTTLA, SYNCED_KAFKA, Results, Round
 from compat.installation import ROOT
+from ottla.model.replacing import replace
 
-PAGE = (ROOT / "docs" / "benchmarks.md").read_text()
-README = (ROOT / "README.md").read_text()
-EMPTY_PAGE = "Measured on a server, beside version 1.0.\n"
-EMPTY_README = "<!-- begin: performance --><!-- end: performance -->"
-COMPARED = (OTTLA, KAFKA, SYNCED_KAFKA)
-BULK = "three produce 1000"
-
-
-def measured(work, system, value=123, names=(), commit="abc", **fields):
-    figures = defaultdict(lambda: value, dict.fromkeys(names, value))
-    return Round(work=work, system=system, figures=figures, commit=commit, **fields)
+HERE = Origin("abc", "a server")
+BEGIN, END = "<!-- begin: a -->", "<!-- end: a -->"
+TABLE = Table(
+    "a",
+    [Column("ours", OTTLA), Column("theirs", KAFKA)],
+    [Row("rate", "waiting", "waiting", "records/s"), Row("time", "lone", "lone", "p50")],
+)
 
 
-def compared(work, *values, doubted=(), commit="abc"):
+def measured(work, system, value=123, **fields):
+    fields = HERE._asdict() | {"version": "1.0"} | fields
+    return Round(work=work, system=system, figures=defaultdict(lambda: value), **fields)
+
+
+def rounds_of(*tables):
+    cells = {
+        (row.work, column.system)
+        for table in tables
+        for row in table.rows
+        for column in table.columns
+        if column not in row.without
+    }
+    return [measured(*cell) for cell in sorted(cells)]
+
+
+def changed(rounds, work, system, **fields):
     return [
-        measured(work, system, value, commit=commit, doubts=["busy"] * (system in doubted))
-        for system, value in zip(COMPARED, values, strict=True)
+        replace(each, **fields) if (each.work, each.system) == (work, system) else each
+        for each in rounds
     ]
 
 
-def readme_of(*runs):
-    text = EMPTY_PAGE
-    for rounds in runs:
-        text = filled_page(text, rounds)
-    return filled_readme(EMPTY_README, text)
+def compared(ours, theirs):
+    values = {OTTLA: ours, KAFKA: theirs}
+    return [measured(each.work, each.system, values[each.system]) for each in rounds_of(TABLE)]
 
 
-def all_rounds():
-    for heading, rows in ROWS.items():
-        nats = [NATS] if heading in (Heading.BULK, Heading.QUEUES, Heading.OPERATION) else []
-        for system in (*COMPARED, *nats):
-            yield from (measured(row.work, system) for row in rows)
-    arguments = " ".join(each.arguments for each in pieces.PIECES.values())
-    names = ",".join(re.findall(r"--neighbours (\S+)", arguments)).split(",")
-    beside = ("p50", "end-to-end p99", "write / alone", "p99 / alone", "added CPU %", "own rate")
-    for name in {*names, *(NEIGHBOURS[each].cluster.value for each in names)}:
-        for probe, system in (("kafka", OTTLA), ("ottla", OTTLA), ("kafka", KAFKA)):
-            yield measured(neighbour_work(name, probe), system, names=beside)
-    overloaded = [name for row in tables._OVERLOAD_ROWS.values() for name in row]
-    yield from (measured(work, OTTLA, names=overloaded) for work in tables.OVERLOAD_WORKS)
-    yield measured(overload_work("rollout"), KAFKA, names=overloaded)
+@pytest.fixture
+def root(tmp_path):
+    (tmp_path / "docs").mkdir()
+    for name in pages.PAGES:
+        shutil.copy(ROOT / name, tmp_path / name)
+    return tmp_path
 
 
-def test_page_is_what_the_generator_writes():
-    assert filled_page(PAGE, []) == PAGE
+def write(root, rounds):
+    drawn = set()
+    problems = pages.write(root, rounds, HERE, lambda own, _: drawn.update(e.work for e in own))
+    return problems, drawn
 
 
-def test_readme_repeats_the_page():
-    assert filled_readme(README, PAGE) == README
+def test_one_line_under_a_table_names_the_commit_the_versions_and_the_machine():
+    assert TABLE.text(compared(3_000, 1), HERE).splitlines()[2:] == [
+        "| rate | 3,000 | 1 |",
+        "| time | 3,000 | 1 |",
+        "",
+        "Ottla 1.0 at commit `abc`, beside Apache Kafka 1.0. Machine: a server.",
+    ]
+
+
+def test_figure_is_the_median_and_range_of_the_rounds_without_doubts():
+    rounds = [*compared(4, 1), *compared(5, 1), *compared(9, 1)]
+    rounds.append(measured("waiting", OTTLA, 1, doubts=["busy"]))
+
+    assert "| rate | 5† (4–9) | 1 |" in TABLE.text(rounds, HERE)  # noqa: RUF001
+
+
+def test_summary_marks_the_winner_whoever_it_is():
+    text = replace(TABLE, is_summary=True).text(compared(3, 1), HERE)
+
+    assert "| rate | **3** | 1 |\n| time | 3 | **1** |" in text
+
+
+def test_table_of_one_earlier_commit_can_be_written():
+    assert "commit `abc`" in TABLE.text(rounds_of(TABLE), Origin("def", "a laptop"))
+
+
+@pytest.mark.parametrize("system", [OTTLA, KAFKA])
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"commit": "def"}, "is of another commit or machine"),
+        ({"machine": "a laptop"}, "is of another commit or machine"),
+        ({"commit": None}, "is of a modified checkout"),
+        ({"doubts": ["busy"]}, "is unreliable, because busy"),
+    ],
+)
+def test_one_flawed_figure_prevents_its_table(system, fields, reason):
+    rounds = changed(rounds_of(TABLE), "lone", system, **fields)
+
+    with pytest.raises(UnpublishableError, match=f"not written: lone on {system} {reason}$"):
+        TABLE.text(rounds, HERE)
+
+
+def test_one_missing_figure_prevents_its_table():
+    with pytest.raises(UnpublishableError, match=f"not written: lone on {KAFKA} is missing$"):
+        TABLE.text(rounds_of(TABLE)[1:], HERE)
+
+
+def test_table_of_a_modified_checkout_is_not_written():
+    rounds = [replace(each, commit=None) for each in rounds_of(TABLE)]
+
+    with pytest.raises(UnpublishableError, match="modified checkout"):
+        TABLE.text(rounds, Origin(None, HERE.machine))
+
+
+def test_pages_have_a_place_for_every_table(root):
+    problems, _ = write(root, rounds_of(*MANUAL))
+
+    lines = sum((root / name).read_text().count("at commit `abc`") for name in pages.PAGES)
+    assert (problems, lines) == ([], len(MANUAL) + 1)
+
+
+def test_page_has_a_place_for_the_table_of_keys():
+    page, text = (ROOT / "docs" / "benchmarks.md").read_text(), KEYS.text(rounds_of(KEYS), HERE)
+
+    assert "Ottla 1.0 at commit `abc`, beside NATS" in with_block(page, KEYS.marker, text)
+
+
+def test_table_that_is_not_written_names_the_piece_to_repeat(root):
+    problems, _ = write(root, changed(rounds_of(*MANUAL), "secured-lone", KAFKA, doubts=["cold"]))
+
+    assert [each.rpartition("; ")[2] for each in problems] == [
+        "repeat with `make bench-manual ONLY=secured`"
+    ]
+
+
+def test_other_tables_are_written_if_one_is_not(root):
+    write(root, changed(rounds_of(*MANUAL), "light", SYNCED_KAFKA, doubts=["busy"]))
+
+    assert (root / "docs/benchmarks.md").read_text().count("at commit `abc`") == len(MANUAL) - 1
+
+
+def test_plot_is_drawn_only_with_its_table(root):
+    _, drawn = write(root, changed(rounds_of(*MANUAL), "24 brokers", OTTLA, doubts=["busy"]))
+
+    assert drawn == {"disk-100ms, kafka", "link-200ms, kafka"}
+
+
+def test_pieces_measure_exactly_the_scenarios_of_the_tables():
+    measured_scenarios = [name for each in pieces.PIECES.values() for name in each.scenarios]
+
+    assert sorted(measured_scenarios) == sorted({r.scenario for t in MANUAL for r in t.rows})
+
+
+def test_first_three_pieces_fill_the_readme():
+    needed = pieces.by_piece({row.scenario for row in README.rows})
+
+    assert list(needed) == list(pieces.PIECES)[:3]
 
 
 def test_no_published_figure_is_unreliable():
-    assert "‡" not in PAGE + README
+    assert [name for name in pages.PAGES if "‡" in (ROOT / name).read_text()] == []
 
 
-def test_full_page_has_each_section_once_and_in_order():
-    headings = re.findall(r"(?m)^## (.*)", filled_page(PAGE, list(all_rounds())))
+def test_only_what_is_between_the_markers_is_replaced():
+    page = with_block(f"above\n{BEGIN}\nold\n{END}\nbelow\n", "a", "new\n")
 
-    assert [each for each in headings if each in list(Heading)] == list(Heading)
-
-
-def test_readme_can_have_all_its_rows():
-    lines = readme_of(list(all_rounds())).splitlines()
-
-    titles = [line.split("|")[1].strip() for line in lines if line.startswith("|")]
-    assert titles[2:] == [row.title for row in README_ROWS]
+    assert page == f"above\n{BEGIN}\n\nnew\n\n{END}\nbelow\n"
 
 
-@pytest.mark.parametrize("seed", range(5))
-def test_every_row_shows_its_last_reliable_run_and_that_commit(seed):
-    chance, text, last = random.Random(seed), EMPTY_PAGE, {}
-    works = sorted({row.work for rows in ROWS.values() for row in rows})
-    for run in range(1, 7):
-        rounds = []
-        for work in chance.sample(works, 8):
-            doubted = chance.choice([(), (), [OTTLA], [KAFKA]])
-            rounds += compared(work, run, run, run, doubted=doubted, commit=f"c{run}")
-            last |= {} if doubted else {work: run}
-        text = filled_page(text, rounds)
-
-    shown = [line for line in text.splitlines() if re.search(r"`c\d` \|$", line)]
-    rows = [row for heading in Heading for row in ROWS.get(heading, ()) if row.work in last]
-    assert shown == [
-        "| {0} | {1} | {1} | {1} | `c{1}` |".format(row.title, last[row.work]) for row in rows
-    ]
-
-
-def test_row_that_the_generator_lacks_is_not_dropped_silently():
-    with pytest.raises(BenchmarkError, match='lacks "take-over, s"'):
-        filled_page(PAGE.replace("| fail-over, s", "| take-over, s"), [])
-
-
-def test_row_names_a_machine_and_a_version_that_the_introduction_lacks():
-    usual = measured("start", OTTLA, machine="a server", version="0.9")
-    other = measured("start", KAFKA, machine="a laptop", version="2.0")
-
-    assert "| `abc`, Apache Kafka 2.0, a laptop |" in filled_page(EMPTY_PAGE, [usual, other])
-
-
-@pytest.mark.parametrize(("commit", "reason"), [("def", "2 commits"), (None, "modified checkout")])
-def test_row_is_of_one_commit(commit, reason):
-    with pytest.raises(BenchmarkError, match=reason):
-        filled_page(PAGE, [measured("start", OTTLA), measured("start", KAFKA, commit=commit)])
-
-
-@pytest.mark.parametrize(
-    ("work", "row"), [(BULK, "MB/s | **3,000** | 1 | 2 |"), ("lone", "ms | 3,000 | **1** | 2 |")]
-)
-def test_readme_marks_the_winner_whoever_it_is(work, row):
-    assert row in readme_of(compared(work, 3_000, 1, 2))
-
-
-def test_readme_has_the_median_of_the_rounds_without_doubts():
-    runs = [compared(BULK, rate, 1, 2) for rate in (4, 5, 9)] + [
-        compared(BULK, 1, 1, 1, doubted=COMPARED)
-    ]
-
-    assert "MB/s | **5** | 1 | 2 |" in readme_of([each for run in runs for each in run])
-
-
-@pytest.mark.parametrize("doubted", [OTTLA, KAFKA])
-def test_unreliable_win_is_left_out(doubted):
-    assert "MB/s" not in readme_of(compared(BULK, 3, 1, 2, doubted=[doubted]))
-
-
-@pytest.mark.parametrize("doubted", COMPARED)
-def test_unreliable_loss_must_be_measured_again(doubted):
-    with pytest.raises(BenchmarkError, match=f"{BULK} is an unreliable loss"):
-        readme_of(compared(BULK, 1, 3, 2, doubted=[doubted]))
-
-
-def test_unreliable_run_leaves_the_earlier_loss():
-    runs = compared(BULK, 1, 3, 2), compared(BULK, 4, 6, 5, doubted=[KAFKA])
-
-    assert "MB/s | 1 | **3** | 2 |" in readme_of(*runs)
-
-
-def test_loss_is_published_without_the_unreliable_figure_of_a_slower_system():
-    assert "MB/s | 2 | **3** |\n" in readme_of(compared(BULK, 2, 3, 1, doubted=[SYNCED_KAFKA]))
-
-
-def test_section_with_an_unreliable_figure_stays_as_it_is():
-    doubted = measured(overload_work("rollout"), OTTLA, names=["jobs/s"], doubts=["busy"])
-
-    assert filled_page(PAGE, [doubted]) == PAGE
+@pytest.mark.parametrize("page", ["", BEGIN, END, END + BEGIN])
+def test_page_with_broken_markers_is_rejected(page):
+    with pytest.raises(BenchmarkError, match="the page needs"):
+        with_block(page, "a", "new\n")
 
 
 def test_plot_counts_time_from_the_onset():
@@ -172,26 +190,22 @@ def test_plot_counts_time_from_the_onset():
 
 
 @pytest.mark.parametrize(
-    ("fields", "is_finished", "due_and_rounds"),
+    ("fields", "is_finished", "due"),
     [
-        pytest.param({}, True, (["zones"], 1), id="finished"),
-        pytest.param({}, False, (["degraded", "zones"], 0), id="interrupted"),
-        pytest.param({"commit": "def"}, True, (["degraded", "zones"], 1), id="another commit"),
-        pytest.param({"doubts": ["busy"]}, True, (["degraded", "zones"], 1), id="unreliable"),
+        pytest.param({}, True, ["degraded"], id="finished"),
+        pytest.param({}, False, ["degraded", "zones"], id="interrupted"),
+        pytest.param({"commit": "def"}, True, ["degraded", "zones"], id="another commit"),
+        pytest.param({"machine": "a laptop"}, True, ["degraded", "zones"], id="another machine"),
+        pytest.param({"doubts": ["busy"]}, True, ["degraded", "zones"], id="unreliable"),
     ],
 )
-def test_piece_resumes_with_what_lacks_a_reliable_figure(
-    tmp_path, fields, is_finished, due_and_rounds
-):
+def test_piece_resumes_with_what_lacks_a_reliable_figure(tmp_path, fields, is_finished, due):
     results = Results(tmp_path / "hosts")
-    results.add(
-        "degraded, a work", Round(work="", system=OTTLA, figures={}, **{"commit": "abc"} | fields)
-    )
-    results.mark("degraded", is_finished=is_finished)
+    for each in rounds_of(*(table for table in MANUAL if table.marker == "zones")):
+        results.add("zones", replace(each, figures={}, **fields))
+    results.mark("zones", is_finished=is_finished)
 
-    found = pieces.due(tmp_path, "hosts", "abc"), len(pieces.finished_rounds(tmp_path))
-
-    assert found == due_and_rounds
+    assert pieces.due(tmp_path, HERE)["hosts"] == due
 
 
 @pytest.mark.parametrize(

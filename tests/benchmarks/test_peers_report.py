@@ -1,38 +1,22 @@
 """The report of `make bench-peers` says what the rounds showed, and which cannot be trusted."""
 
-from itertools import permutations
-
 import pytest
 
-from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers.curve import summarize
 from benchmarks.peers.ordinary import SECURED_WORKS, WORKS
-from benchmarks.peers.page import (
-    BULK,
-    KEYS,
-    ORDINARY,
-    PARTS,
-    SECURED,
-    Heading,
-    report,
-    why_not_publishable,
-    with_report,
-    with_section,
-)
+from benchmarks.peers.page import BULK, ORDINARY, PARTS, SECURED, report
 from benchmarks.peers.results import KAFKA, OTTLA, Results, Round
 from benchmarks.peers.table import SECTIONS, table
 from benchmarks.report import percentile
 from ottla.model.replacing import replace
-
-BEGIN, END = "<!-- begin: make bench-keys DOCS=1 -->", "<!-- end: make bench-keys DOCS=1 -->"
 
 
 def produced(rate, system=OTTLA, work="three produce 100", doubts=()):
     return Round(work=work, system=system, figures={"records/s": rate}, doubts=doubts)
 
 
-def last_row(*rounds, with_goals=True):
-    line = table(rounds, SECTIONS, with_goals=with_goals).splitlines()[-1]
+def last_row(*rounds):
+    line = table(rounds, SECTIONS).splitlines()[-1]
     return [cell.strip() for cell in line.split("|")[2:-1]]
 
 
@@ -53,10 +37,6 @@ def test_longer_latency_misses_its_goal():
     ]
 
     assert "missed" in last_row(*rounds)[-1]
-
-
-def test_manual_has_no_goals():
-    assert last_row(produced(2), produced(1, KAFKA), with_goals=False) == ["2", "1", "2.00"]
 
 
 def test_doubted_round_is_left_out_and_marked():
@@ -93,40 +73,6 @@ def test_round_that_was_written_in_part_is_not_read(tmp_path):
     assert rates_in(tmp_path) == [1]
 
 
-def test_only_what_is_between_the_markers_is_replaced():
-    page = with_report(f"above\n{BEGIN}\nold\n{END}\nbelow\n", KEYS, "new\n")
-
-    assert page == f"above\n{BEGIN}\n\nnew\n\n{END}\nbelow\n"
-
-
-def test_page_without_markers_gets_the_report_once():
-    assert with_report(with_report("above\n", KEYS, "new\n"), KEYS, "new\n").count("new") == 1
-
-
-@pytest.mark.parametrize("page", [BEGIN, END, END + BEGIN])
-def test_page_with_broken_markers_is_refused(page):
-    with pytest.raises(BenchmarkError, match="the page needs"):
-        with_report(page, KEYS, "new\n")
-
-
-@pytest.mark.parametrize(
-    "order", list(permutations([Heading.LATENCY, Heading.KEYS, Heading.OVERLOAD]))
-)
-def test_sections_get_their_places_in_whatever_order_they_are_written(order):
-    page = f"# Title\n\nintroduction\n\n## {Heading.BACKUPS}\n"
-    for heading in order:
-        page = with_section(page, heading, heading.name, "figures\n")
-
-    headings = [line[3:] for line in page.splitlines() if line.startswith("## ")]
-    assert headings == [Heading.LATENCY, Heading.KEYS, Heading.OVERLOAD, Heading.BACKUPS]
-
-
-def test_new_figures_of_one_part_leave_the_other_parts():
-    page = with_report(with_section("above\n", Heading.BULK, "bulk", "rates\n"), KEYS, "stale\n")
-
-    assert with_report(page, KEYS, "fresh\n") == page.replace("stale", "fresh")
-
-
 @pytest.mark.parametrize(("works", "own"), [(WORKS, ORDINARY), (SECURED_WORKS, SECURED)])
 def test_every_ordinary_work_is_in_its_own_part_alone(works, own):
     rounds = [produced(1, work=work) for work in works]
@@ -155,18 +101,9 @@ def measured_at(*commits):
 
 
 def test_report_names_the_commit_of_every_round():
-    text = report(BULK, measured_at("abc1234", None), {}, with_goals=False)
+    text = report(BULK, measured_at("abc1234", None), {})
 
     assert "at an unknown commit on 2026-01-02 and at commit `abc1234` on 2026-01-02" in text
-
-
-def test_rounds_of_one_commit_may_be_published():
-    assert why_not_publishable(measured_at("abc1234", "abc1234")) is None
-
-
-@pytest.mark.parametrize("commits", [(), (None,), ("abc1234", None), ("abc1234", "def5678")])
-def test_rounds_of_a_modified_checkout_or_of_two_commits_are_not_published(commits):
-    assert why_not_publishable(measured_at(*commits))
 
 
 def test_percentile_is_the_nearest_rank():

@@ -98,36 +98,36 @@ def test_neighbour_misses_its_goal_if_either_probe_does():
     rounds = rounds_of("beside idle", {"write / alone": 2, "p99 / alone": 4})
     slower = rounds_of("beside idle, ottla.client", {"write / alone": 1, "p99 / alone": 4.5})
 
-    assert tables.neighbours_table(rounds, with_goals=True).endswith("| 2 / 4 | met |\n")
-    assert "**missed**: p99 / alone" in tables.neighbours_table(rounds + slower, with_goals=True)
+    assert tables.neighbours_table(rounds).endswith("| 2 / 4 | met |\n")
+    assert "**missed**: p99 / alone" in tables.neighbours_table(rounds + slower)
 
 
-def test_manual_has_only_the_measured_rows_and_columns_and_no_goals():
+def test_report_has_only_the_measured_rows_and_columns():
     rounds = rounds_of("beside bulk", {"p50": 2.04, "end-to-end p99": 19.4, "own rate": 250_000})
 
-    assert tables.neighbours_table(rounds, with_goals=False).splitlines() == [
-        "| neighbour | Ottla, ms | neighbour's rate |",
-        "| --- | --: | --: |",
-        "| `bulk`: an import | 2 / 19 | 250 k records/s |",
+    assert tables.neighbours_table(rounds).splitlines() == [
+        "| neighbour | Ottla, ms | neighbour's rate | goals: 2 / 4 × alone |",  # noqa: RUF001
+        "| --- | --: | --: | --: |",
+        "| `bulk`: an import | 2 / 19 | 250 k records/s | met |",
     ]
 
 
 def test_live_readers_that_fall_behind_are_shown():
     rounds = rounds_of("beside fanout", {"own rate": 1_500, "delivered %": 25})
 
-    assert "only 25 % of the records" in tables.neighbours_table(rounds, with_goals=False)
+    assert "only 25 % of the records" in tables.neighbours_table(rounds)
 
 
 def test_session_lost_in_one_round_of_three_misses_the_goal():
     rounds = rounds_of("overload fivefold", *({"sessions lost": each} for each in (0, 1, 0)))
 
-    assert "**missed**: sessions lost" in tables.overload_table(rounds, with_goals=True)
+    assert "**missed**: sessions lost" in tables.overload_table(rounds)
 
 
 def test_latency_that_stays_high_after_the_load_misses_the_goal():
     rounds = rounds_of("overload fivefold", {"median ms before": 8, "median ms 10 s after": 90})
 
-    assert "**missed**: median ms 10 s after" in tables.overload_table(rounds, with_goals=True)
+    assert "**missed**: median ms 10 s after" in tables.overload_table(rounds)
 
 
 @pytest.mark.parametrize("own", [page.NEIGHBOURS, page.OVERLOAD])
