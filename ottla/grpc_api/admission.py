@@ -14,6 +14,8 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   So the process's memory is measured while messages are awaited, more often the less is free. If
   it grows by more than could still be copied, calls end with a retriable error: first those that
   are sending their first message, except the oldest; if that does not help, all that await one.
+  Copying or parsing a large message blocks the event loop, and with it these measurements, while
+  gRPC's threads go on receiving. So messages are held back for as long as the memory grows fast.
 """
 
 from __future__ import annotations
@@ -61,7 +63,9 @@ GRPC_IDLE_TURN_MS: Final = 250
 """A gRPC call that sends nothing for this long no longer blocks the reception of other requests."""
 
 GRPC_SHED_PAUSE_MS: Final = 50
-"""The pause in which rejected gRPC calls can end before a large message blocks the event loop."""
+"""The pause before a large message blocks the event loop. In that time, rejected gRPC calls can
+end, and further large messages show as growth of the memory.
+"""
 
 GRPC_REQUEST_COPIES: Final = 4
 """Copies of a message that gRPC and protobuf hold while it is received."""
@@ -75,6 +79,11 @@ REQUESTS_SHED: Final = Event("grpc.requests_shed", Severity.WARNING)
 _CRITICAL_SHARE: Final = 8
 """With less than the limit divided by this free, the memory that is reserved for requests and
 responses also counts towards a shortage."""
+
+_HARMLESS_SHARE: Final = 32
+"""A message, or the growth between two measurements, is harmless up to the free memory divided by
+this. On a busy machine, gRPC can receive eight times a message's size during one of its copies.
+"""
 
 
 class Admission:
@@ -150,7 +159,7 @@ class Reception:
             if self._takes_turn and self.is_new and not self._admission.turns.take(self):
                 await self._wait_in_line()
         shedding = self._admission.shedding
-        pending = PendingRead(read(), self.resume)
+        pending = PendingRead(read(), self._arrived)
         try:
             while not pending.step():
                 await self._wait({} if is_announced else shedding.reading)
@@ -192,6 +201,10 @@ class Reception:
         self.reject()
         self._waiting = None
 
+    def _arrived(self) -> None:
+        if not self._admission.shedding.hold_arrived(self):
+            self.resume()
+
     async def _account(self, size_bytes: int) -> None:
         if not self._claim.ask(size_bytes * GRPC_REQUEST_COPIES):
             await self._wait_in_line()
@@ -215,8 +228,8 @@ class Reception:
             self.is_new = is_large
             queues = is_accounted and self._admission.memory.requests.is_awaited
             self._admission.turns.received(self, is_large=is_large or queues)
-        if is_large and shedding.shed_early(size_bytes):
-            await asyncio.sleep(GRPC_SHED_PAUSE_MS / 1000)
+        if is_large and shedding.hold_large(self, size_bytes):
+            await self._wait_in_line()
         if is_accounted:
             await self._account(size_bytes)
         elif is_counted:
@@ -335,9 +348,15 @@ class _Shedding:
         """Calls that await a message of unknown size, the oldest first."""
         self.queued: Final[dict[Reception, None]] = {}
         """Calls that wait for a turn or for memory; each holds a window, or its message."""
+        self._held: dict[Reception, int] = {}
+        """Calls that wait until the memory grows by at most so many bytes between measurements."""
         self._memory = memory
         self._turns = turns
         self._timer: asyncio.TimerHandle | None = None
+        self._used_bytes = 0
+        """The last measurement."""
+        self._growth_bytes = 0
+        """The difference between the last two measurements."""
         self._floor_bytes = 0
         """The least memory that was used while messages were awaited."""
         self._shed_at_bytes: int | None = None
@@ -346,38 +365,61 @@ class _Shedding:
     def watch(self) -> None:
         """Measure from now on, for as long as a call waits."""
         if self._timer is None:
-            self._floor_bytes = self._memory.live_bytes()
-            self._check_later(self._floor_bytes)
+            self._floor_bytes = self._used_bytes = self._memory.live_bytes()
+            self._check_later()
 
-    def _check_later(self, used_bytes: int) -> None:
-        spare_bytes = (self._memory.budget.limit_bytes - used_bytes) / 4
+    def hold_arrived(self, reception: Reception) -> bool:
+        """Put off copying a message of unknown size during fast growth; return whether it waits."""
+        if self._growth_bytes <= self._harmless_bytes:
+            return False
+        self._held[reception] = self._harmless_bytes
+        return True
+
+    def hold_large(self, reception: Reception, size_bytes: int) -> bool:
+        """Put off parsing a large message until no others arrive; return whether it waits."""
+        self._memory.trim_later()
+        if not self.reading or size_bytes <= self._harmless_bytes:
+            return False
+        self._measure()
+        self._held[reception] = MIB
+        self._check_later()
+        return True
+
+    @property
+    def _harmless_bytes(self) -> int:
+        return max(MIB, (self._memory.budget.limit_bytes - self._used_bytes) // _HARMLESS_SHARE)
+
+    def _check_later(self) -> None:
+        spare_bytes = (self._memory.budget.limit_bytes - self._used_bytes) / 4
         interval_ms = 1000 * spare_bytes / GRPC_RECEIVED_BYTES_PER_S_MAX
-        interval_ms = min(
-            max(interval_ms, MEMORY_CHECK_INTERVAL_MIN_MS), MEMORY_CHECK_INTERVAL_MAX_MS
-        )
+        is_holding = self._held or self._growth_bytes > self._harmless_bytes
+        interval_max_ms = GRPC_SHED_PAUSE_MS if is_holding else MEMORY_CHECK_INTERVAL_MAX_MS
+        interval_ms = min(max(interval_ms, MEMORY_CHECK_INTERVAL_MIN_MS), interval_max_ms)
+        if self._timer is not None:
+            self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(interval_ms / 1000, self._check)
 
     def _check(self) -> None:
-        self._timer = None
+        self._timer, self._growth_bytes = None, 0
         if self.reading or self.queued:
-            self._shed_if_short(copies=2)
-            self._check_later(self._memory.used_bytes())
+            self._measure()
+            self._check_later()
+        for reception, growth_bytes_max in list(self._held.items()):
+            if self._growth_bytes <= growth_bytes_max:
+                del self._held[reception]
+                reception.resume()
 
-    def shed_early(self, size_bytes: int) -> bool:
-        """Shed before a large request holds up the checks; return whether calls were rejected."""
-        self._memory.trim_later()
-        return bool(self.reading) and self._shed_if_short(copies=4, known_bytes=size_bytes)
-
-    def _shed_if_short(self, *, copies: int, known_bytes: int = 0) -> bool:
-        """Shed unless what may be in transit fits ``copies`` more times; return whether it did."""
+    def _measure(self) -> None:
+        """Shed calls unless what may be in transit fits twice more."""
         used_bytes = self._memory.live_bytes()
-        if self._is_short(used_bytes, copies, known_bytes):
+        if self._is_short(used_bytes):
             self._memory.trim()
             used_bytes = self._memory.used_bytes()
+        self._growth_bytes, self._used_bytes = used_bytes - self._used_bytes, used_bytes
         self._floor_bytes = min(self._floor_bytes, used_bytes)
-        if not self._is_short(used_bytes, copies, known_bytes):
+        if not self._is_short(used_bytes):
             self._shed_at_bytes = None
-            return False
+            return
         self._turns.reset()
         shed = self._select(used_bytes)
         for reception in shed:
@@ -388,15 +430,15 @@ class _Shedding:
             self._memory.trim_later()
             limit_bytes = self._memory.budget.limit_bytes
             emit(REQUESTS_SHED, calls=len(shed), used_bytes=used_bytes, limit_bytes=limit_bytes)
-        return bool(shed)
 
-    def _is_short(self, used_bytes: int, copies: int, known_bytes: int) -> bool:
+    def _is_short(self, used_bytes: int) -> bool:
         memory = self._memory
         free_bytes = memory.budget.limit_bytes - used_bytes
+        known_bytes = 0
         if free_bytes * _CRITICAL_SHARE >= memory.budget.limit_bytes:
             # A request does not hold all the copies that are reserved for it at all times.
-            known_bytes += memory.requests.used_bytes // 2 + memory.responses.used_bytes
-        return copies * (used_bytes - self._floor_bytes - known_bytes) > max(0, free_bytes)
+            known_bytes = memory.requests.used_bytes // 2 + memory.responses.used_bytes
+        return 2 * (used_bytes - self._floor_bytes - known_bytes) > max(0, free_bytes)
 
     def _select(self, used_bytes: int) -> list[Reception]:
         """Return the calls to reject."""

@@ -23,12 +23,23 @@ class Process:
         self.used_bytes = 64 * MIB
         self.untrimmed_bytes = 0
         """What the allocator holds, freed buffers included, until it is trimmed."""
+        self.growth_bytes = 0
+        """What gRPC receives between two measurements."""
+        self._is_measured = asyncio.Event()
         self.memory = BrokerMemory(
-            MemoryBudget(512 * MIB),
-            used_bytes=lambda: max(self.used_bytes, self.untrimmed_bytes),
-            trim=self._trim,
+            MemoryBudget(512 * MIB), used_bytes=self._measure, trim=self._trim
         )
         self.admission = Admission(self.memory, **{"idle_turn_ms": NEVER_MS, **times_ms})
+
+    async def measured(self, times: int) -> None:
+        for _ in range(times):
+            self._is_measured.clear()
+            await self._is_measured.wait()
+
+    def _measure(self) -> int:
+        self.used_bytes += self.growth_bytes
+        self._is_measured.set()
+        return max(self.used_bytes, self.untrimmed_bytes)
 
     def _trim(self) -> None:
         self.untrimmed_bytes = 0
@@ -186,6 +197,48 @@ async def test_call_that_is_shed_as_its_message_arrives_does_not_copy_it() -> No
     assert await second.is_rejected()
     assert not second.is_copied.is_set()
     await oldest.send(b"small")
+
+
+async def test_no_message_is_copied_until_the_memory_stops_growing_fast() -> None:
+    process = Process()
+    call, _ = process.calls(2, brings_records=False)
+    await being_read([])
+    process.growth_bytes = 20 * MIB
+    await process.measured(times=1)
+
+    call.message.set_result(LARGE)
+    await process.measured(times=2)
+    assert not call.is_copied.is_set()
+
+    process.growth_bytes = 0
+    assert await call.received is LARGE
+
+
+async def test_a_large_request_is_not_parsed_while_other_messages_arrive() -> None:
+    process = Process()
+    call, _ = process.calls(2, brings_records=False)
+    await being_read([])
+    process.growth_bytes = 2 * MIB
+
+    call.message.set_result(LARGE)
+    await process.measured(times=3)
+    assert not call.received.done()
+
+    process.growth_bytes = 0
+    assert await call.received is LARGE
+
+
+async def test_a_small_request_does_not_wait_while_the_memory_grows_slowly() -> None:
+    process = Process()
+    call, _ = process.calls(2, brings_records=False)
+    await being_read([])
+    process.growth_bytes = 2 * MIB
+    await process.measured(times=1)
+
+    call.message.set_result(b"small")
+    await being_read([])
+
+    assert call.received.done()
 
 
 async def test_a_broker_that_is_nearly_full_of_other_things_serves_small_requests() -> None:
