@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
 from ottla.config.quantities import DURATION, duration_ms_of
+from ottla.model.wording import as_time
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 MILLISECOND: Final = timedelta(milliseconds=1)
@@ -95,7 +96,7 @@ def plausible_ms(number: int) -> int:
             )
     if 0 < number < PLAUSIBLE_MS.start:
         raise ValueError(
-            f"{number} milliseconds since 1970 is {iso_text_of(number)}; if you meant "
+            f"{number} milliseconds since 1970 is {as_time(number)}; if you meant "
             "that time, write it that way"
         )
     raise ValueError(f"{number} milliseconds since 1970 is not a time between 1970 and 2286")
@@ -124,15 +125,6 @@ def typed_moment_of(text: str) -> datetime | None:
     if found := _DAY_AND_HOUR.match(text):
         text = _ONE_DIGIT.sub("0", found[0]) + text[found.end() :]
     return iso_moment_of(text)
-
-
-def iso_text_of(timestamp_ms: int) -> str | None:
-    """Return a time in UTC such as ``2026-01-31T12:00:00.000Z``; ``None`` after the year 9999."""
-    try:
-        moment = EPOCH + timestamp_ms * MILLISECOND
-    except OverflowError:
-        return None
-    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def in_zone(moment: datetime, zone: tzinfo | None) -> datetime:

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.client.addresses import GRPC_PORT_DEFAULT, Address
-from ottla.config.points_in_time import iso_text_of
+from ottla.model.wording import iso_text_of
 from ottla.record.filters import RecordFilter
 
 FILTERS: Final = {

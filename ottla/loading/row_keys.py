@@ -7,11 +7,11 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from ottla.config.points_in_time import iso_text_of
 from ottla.loading.column_types import INTEGER_BITS, type_of_value
 from ottla.loading.messages import Record
 from ottla.loading.shapes import Shape
 from ottla.loading.table import Table
+from ottla.model.wording import iso_text_of
 from ottla.record.tabular import KEY, OFFSET, PARTITION, TIMESTAMP
 
 EVENT_KEY: Final = (PARTITION, OFFSET)

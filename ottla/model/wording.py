@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 _UNITS: Final = ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s"))
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND_MS: Final = 1_000
 _THOUSAND: Final = 1_000
 _NAMED_MAX: Final = 5
@@ -47,10 +48,18 @@ def duration(duration_ms: float) -> str:
     return " ".join(parts) or "0 s"
 
 
-def as_time(time_ms: int) -> str:
-    """Return a time in a form that ``--until`` accepts."""
-    moment = datetime.fromtimestamp(time_ms / 1000, UTC)
+def iso_text_of(timestamp_ms: int) -> str | None:
+    """Return a time in UTC such as ``2026-01-31T12:00:00.000Z``; ``None`` after the year 9999."""
+    try:
+        moment = _EPOCH + timedelta(milliseconds=timestamp_ms)
+    except OverflowError:
+        return None
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def as_time(time_ms: int) -> str:
+    """Return a time in a form that ``--until`` accepts; after the year 9999, its milliseconds."""
+    return iso_text_of(time_ms) or f"{time_ms} ms"
 
 
 def as_size(size_bytes: float) -> str:

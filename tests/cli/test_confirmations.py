@@ -164,6 +164,14 @@ async def test_change_of_a_queue_with_jobs_needs_a_yes(script, command, stake):
     assert (await script.admin.describe_queue("mail")).waiting == 2
 
 
+async def test_stake_of_reprocessing_names_a_time_after_the_year_9999(script):
+    await script.admin.alter_group_offsets("billing", {WEB: 1})
+
+    printed = await script.stopped(f"group reprocess billing --from-timestamp {2**63 - 1}")
+
+    assert f"the results from {2**63 - 1} ms on" in printed
+
+
 async def test_open_transaction_needs_a_yes_to_be_aborted(script):
     producer = await script.cluster.producer(transactional_id="pay")
     await producer.begin_transaction()

@@ -18,7 +18,6 @@ from ottla.cli.output import print_facts, print_json, printable, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.erasures import describe_holders
 from ottla.client.admin.session import session_of
-from ottla.config.points_in_time import iso_text_of
 from ottla.model.erasure_requests import ErasureStatus
 from ottla.model.errors import OttlaError
 from ottla.model.wording import as_time, counted, named, plural
@@ -150,9 +149,9 @@ def _conditions(status: ErasureStatus) -> Iterator[str]:
     if status.key_count:
         yield counted(status.key_count, "stored key")
     if status.from_ms is not None:
-        yield f"from {_time(status.from_ms)}"
+        yield f"from {as_time(status.from_ms)}"
     if status.until_ms is not None:
-        yield f"until {_time(status.until_ms - 1)}"
+        yield f"until {as_time(status.until_ms - 1)}"
     has_others = status.key_count or (status.from_ms, status.until_ms) != (None, None)
     ranges = [each for topic in status.topics for each in topic.offsets]
     if not has_others or any(each.start_offset for each in ranges):
@@ -164,7 +163,7 @@ def _backups_text(held: HeldBackups) -> str:
     which = f"{plural(len(held.numbers), 'backup')} {named(held.numbers)}"
     text = f"{which if held.numbers else 'backups'} up to {as_time(held.newest_ms)}"
     text += f" in {held.location}" if held.location else ""
-    text += ", until pruned" if held.expires_ms is None else f", until {_time(held.expires_ms)}"
+    text += ", until pruned" if held.expires_ms is None else f", until {as_time(held.expires_ms)}"
     if not held.knows_erasure:
         text += " (before the next backup there, a restore would bring the records back)"
     return text
@@ -191,7 +190,3 @@ def _document(report: Report) -> dict[str, object]:
         "cluster_id": report.cluster_id,
         "checked_at_ms": report.checked_at_ms,
     }
-
-
-def _time(time_ms: int) -> str:
-    return iso_text_of(time_ms) or f"{time_ms} ms"

@@ -17,9 +17,9 @@ import msgspec
 from msgspec import Raw
 
 from ottla.client.schemas.decoder import Decoded, DecodedRecord
-from ottla.config.points_in_time import iso_text_of
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
+from ottla.model.wording import as_time
 from ottla.record import tabular
 from ottla.record.columns import fields_at
 from ottla.record.declared_types import TYPES_HEADER
@@ -60,8 +60,7 @@ def cells_of(
     cells = _value_cells(record.value, decoded.value, chosen)
     cells[tabular.PARTITION], cells[tabular.OFFSET] = (b"%d" % each for each in place)
     time_ms = record.timestamp_ms
-    time = None if time_ms < 0 else iso_text_of(time_ms) or f"{time_ms} ms"
-    cells[tabular.TIMESTAMP] = _encode(time)
+    cells[tabular.TIMESTAMP] = _encode(None if time_ms < 0 else as_time(time_ms))
     cells[tabular.KEY] = _NULL
     if decoded.key is not None and decoded.key.json is not None:
         cells[tabular.KEY] = decoded.key.json
