@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from ottla.client.admin.session import session_of
-from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import offsets_and_moves
 from ottla.mirror.errors import PartialOffsetsError
 from ottla.mirror.group_status import GroupStatus
@@ -75,8 +74,7 @@ async def _here(
     target: Target, group: str
 ) -> tuple[dict[str, dict[TopicPartition, tuple[int, int | None]]], set[str]]:
     """Return a group's offsets by topic, and the topics that its members read."""
-    session, offsets = session_of(target.admin), {}
-    coordinator = GroupCoordinator(group, session.connections, session.metadata, session.settings)
+    coordinator, offsets = session_of(target.admin).group_coordinator(group), {}
     with suppress(GroupIdNotFoundError):
         offsets = await offsets_and_moves(coordinator)
     return _by_topic(offsets), await target.topics_read_by(group)

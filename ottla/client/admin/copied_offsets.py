@@ -6,7 +6,6 @@ from collections.abc import Mapping
 
 from ottla.client.admin.session import AdminSession
 from ottla.client.backoff import Retries
-from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import Committer, OffsetAndMetadata, commit_offsets
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
@@ -22,9 +21,7 @@ async def commit_copied_offsets(
     is_mirrored: bool = False,
 ) -> None:
     """Commit as :func:`commit_offsets` does, and retry until the coordinator has the topic."""
-    coordinator = GroupCoordinator(
-        group_id, session.connections, session.metadata, session.settings
-    )
+    coordinator = session.group_coordinator(group_id)
     retries = Retries(session.connections, session.settings.request_timeout_ms)
     while True:
         try:

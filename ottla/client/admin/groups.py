@@ -8,10 +8,9 @@ from dataclasses import dataclass
 
 from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
-from ottla.client.admin.session import AdminSession, results_of, session_of
+from ottla.client.admin.session import results_of, session_of
 from ottla.client.admin.stream_state import InternalTopics, check_rewind, role_of
 from ottla.client.admin.topics import TopicAdmin
-from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
     Committer,
     OffsetAndMetadata,
@@ -120,7 +119,8 @@ class GroupAdmin(TopicAdmin):
 
     async def describe_group(self, group_id: str) -> GroupDescription:
         """Return a group with its members; raises GroupIdNotFoundError."""
-        answer = await _coordinator(self._usable(), group_id).call(
+        coordinator = self._usable().group_coordinator(group_id)
+        answer = await coordinator.call(
             lambda connection: connection.groups.DescribeGroup,
             groups_pb2.DescribeGroupRequest(group_id=group_id, include_share_groups=True),
         )
@@ -140,7 +140,8 @@ class GroupAdmin(TopicAdmin):
         await check_deletion(self, group_id)
         doubt = Doubt()
         with doubt.deleting(GroupIdNotFoundError):
-            await _coordinator(self._usable(), group_id).call(
+            coordinator = self._usable().group_coordinator(group_id)
+            await coordinator.call(
                 lambda connection: connection.groups.DeleteGroup,
                 groups_pb2.DeleteGroupRequest(group_id=group_id),
                 failed=doubt.failed,
@@ -150,7 +151,7 @@ class GroupAdmin(TopicAdmin):
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None
     ) -> dict[TopicPartition, OffsetAndMetadata | None]:
         """Return a group's committed offsets for the given partitions, by default for all."""
-        return await committed_offsets(_coordinator(self._usable(), group_id), partitions)
+        return await committed_offsets(self._usable().group_coordinator(group_id), partitions)
 
     async def alter_group_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, int | OffsetAndMetadata]
@@ -174,7 +175,7 @@ class GroupAdmin(TopicAdmin):
         """
         partitions = list(partitions)
         await check_deletion(self, group_id, {each.topic for each in partitions})
-        outcomes = await delete_offsets(_coordinator(self._usable(), group_id), partitions)
+        outcomes = await delete_offsets(self._usable().group_coordinator(group_id), partitions)
         answers: dict[str, OttlaError | None] = {
             str(each): error for each, error in outcomes.items()
         }
@@ -189,7 +190,8 @@ class GroupAdmin(TopicAdmin):
         names = (
             [instance_ids] if isinstance(instance_ids, str) else list(dict.fromkeys(instance_ids))
         )
-        response = await _coordinator(self._usable(), group_id).call(
+        coordinator = self._usable().group_coordinator(group_id)
+        response = await coordinator.call(
             lambda connection: connection.groups.RemoveMembers,
             groups_pb2.RemoveMembersRequest(group_id=group_id, instance_ids=names),
         )
@@ -268,12 +270,8 @@ async def commit_reset(
     admin: GroupAdmin, group_id: str, offsets: Mapping[TopicPartition, OffsetAndMetadata]
 ) -> None:
     """Set the offsets of an empty group, without regard to an application's state."""
-    coordinator = _coordinator(session_of(admin), group_id)
+    coordinator = session_of(admin).group_coordinator(group_id)
     await commit_offsets(coordinator, offsets, Committer(), is_reset=True)
-
-
-def _coordinator(session: AdminSession, group_id: str) -> GroupCoordinator:
-    return GroupCoordinator(group_id, session.connections, session.metadata, session.settings)
 
 
 def _member(member: groups_pb2.DescribeGroupResponse.Member) -> GroupMemberDescription:

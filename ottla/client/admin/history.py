@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
-from ottla.client.coordinators import GroupCoordinator
 from ottla.v1 import cluster_pb2, groups_pb2
 
 
@@ -25,10 +24,7 @@ async def traffic_history(admin: Admin, broker_id: int) -> list[tuple[int, int, 
 
 async def lag_history(admin: Admin, group_id: str) -> list[tuple[int, int]]:
     """Return a group's samples, oldest first: age in milliseconds, and the lag in records."""
-    session = session_of(admin)
-    coordinator = GroupCoordinator(
-        group_id, session.connections, session.metadata, session.settings
-    )
+    coordinator = session_of(admin).group_coordinator(group_id)
     response = await coordinator.call(
         lambda connection: connection.groups.DescribeGroup,
         groups_pb2.DescribeGroupRequest(group_id=group_id, with_history=True),

@@ -18,7 +18,6 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.session import session_of
-from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import offsets_and_losses
 from ottla.model.ages import age_seconds
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, RequestTimedOutError
@@ -159,9 +158,7 @@ async def lags_of_groups(
     session = session_of(admin)
 
     async def progress_of(name: str) -> _Progress | OttlaError:
-        coordinator = GroupCoordinator(
-            name, session.connections, session.metadata, session.settings
-        )
+        coordinator = session.group_coordinator(name)
         try:
             async with asyncio.timeout(timeout_s):
                 group, offsets = (

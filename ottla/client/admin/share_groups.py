@@ -13,7 +13,6 @@ from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.session import AdminSession, Answers, results_of, session_of
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.backoff import Retries
-from ottla.client.coordinators import GroupCoordinator
 from ottla.client.routing import ask_leaders, no_leader
 from ottla.client.rpc import error_from_message
 from ottla.model.errors import OttlaError, Result
@@ -63,7 +62,7 @@ class QueuePartition:
 
 async def start_offsets(session: AdminSession, group: str) -> dict[TopicPartition, int]:
     """Return a share group's start offset in each partition for which it has stored state."""
-    response = await _coordinator(session, group).call(
+    response = await session.group_coordinator(group).call(
         lambda broker: broker.share_groups.DescribeOffsets,
         share_groups_pb2.DescribeShareOffsetsRequest(group_id=group),
     )
@@ -77,7 +76,7 @@ async def alter_start_offsets(
     request = share_groups_pb2.AlterShareOffsetsRequest(group_id=group)
     for (topic, number), offset in offsets.items():
         request.partitions.add(topic=topic, partition=number, start_offset=offset)
-    response = await _coordinator(session, group).call(
+    response = await session.group_coordinator(group).call(
         lambda broker: broker.share_groups.AlterOffsets, request
     )
     answers: Answers[None] = {
@@ -139,7 +138,3 @@ def _row(found: _Entry) -> QueuePartition:
         end_offset=found.end_offset if found.HasField("end_offset") else None,
         oldest_timestamp_ms=found.oldest_timestamp_ms if found.oldest_timestamp_ms >= 0 else None,
     )
-
-
-def _coordinator(session: AdminSession, group: str) -> GroupCoordinator:
-    return GroupCoordinator(group, session.connections, session.metadata, session.settings)
