@@ -41,7 +41,7 @@ from ottla.health.group_watch import WATCH_MS, GroupWatch, Observation, likelies
 from ottla.health.machine_checks import GRPC
 from ottla.health.omissions import Omissions
 from ottla.model.acls import Permission
-from ottla.model.administration import BrokerDescription, ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.administration import BrokerDescription, ConfigEntry, ConfigResource, own_values
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupIdNotFoundError,
@@ -76,7 +76,6 @@ _SETTINGS: Final = (
     "mirror.source",
     *RULED_KEYS,
 )
-_OWN: Final = (ConfigSource.DYNAMIC_TOPIC_CONFIG, ConfigSource.DYNAMIC_GROUP_CONFIG)
 
 
 _FOREIGN: Final = "a broker of another cluster is there"
@@ -164,8 +163,7 @@ class Collector:
                 for topic, entries in settings.items()
             },
             own_settings={
-                owner: {entry.key: entry.value for entry in entries if entry.source in _OWN}
-                for owner, entries in (settings | of_groups).items()
+                owner: own_values(entries) for owner, entries in (settings | of_groups).items()
             },
             groups=tuple(lag.group for lag, _ in groups),
             rebalancing_ms={

@@ -26,7 +26,7 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
 from ottla.client.rpc import call
 from ottla.grpc_common.mapping import value_of
-from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, ConfigSource
+from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, own_values
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -60,7 +60,6 @@ QUEUE_NAME_CHARACTERS_MAX: Final = TOPIC_NAME_CHARACTERS_MAX - len(
     DEAD_LETTER_PREFIX + RESOLVED_SUFFIX
 )
 
-_OWN_SOURCES: Final = (ConfigSource.DYNAMIC_GROUP_CONFIG, ConfigSource.DYNAMIC_TOPIC_CONFIG)
 _POLL_INTERVAL_MS: Final = 20
 _BROKER_TIMEOUT_MS: Final = 3_000
 """A broker that takes longer is unavailable, and must not keep a worker from starting."""
@@ -73,8 +72,7 @@ def is_group_setting(key: str) -> bool:
 
 async def own_configs(admin: ShareGroupAdmin, resource: ConfigResource) -> dict[str, str]:
     """Return the settings that are set for this group or topic itself."""
-    entries = (await admin.describe_configs([resource]))[resource]
-    return {each.key: each.value for each in entries if each.source in _OWN_SOURCES}
+    return own_values((await admin.describe_configs([resource]))[resource])
 
 
 async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
@@ -268,5 +266,4 @@ async def _lacks_settings(session: AdminSession, address: Address, name: str) ->
         )
     except OttlaError:
         return False
-    entries = (value_of(ConfigEntry, each) for each in response.resources[0].entries)
-    return all(entry.source is not ConfigSource.DYNAMIC_GROUP_CONFIG for entry in entries)
+    return not own_values(value_of(ConfigEntry, each) for each in response.resources[0].entries)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.client.admin.share_groups import ShareGroupAdmin
-from ottla.model.administration import ConfigResource, ConfigSource
+from ottla.model.administration import ConfigResource, own_values
 from ottla.model.errors import OttlaError
 from ottla.model.queues import KEEP_UNFINISHED
 
@@ -23,11 +23,9 @@ async def retention_warning(admin: ShareGroupAdmin, name: str) -> str | None:
     except OttlaError:
         return None  # the change itself has succeeded
     limits = [
-        f"{each.key}={each.value}"
-        for each in found[topic]
-        if each.key in LIMITS
-        and each.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
-        and each.value != "-1"
+        f"{key}={value}"
+        for key, value in own_values(found[topic]).items()
+        if key in LIMITS and value != "-1"
     ]
     if not limits or (KEEP_UNFINISHED, "true") not in {
         (each.key, each.value) for each in found[group]

@@ -47,7 +47,7 @@ from ottla.model.administration import (
     ConfigEntry,
     ConfigOperation,
     ConfigResource,
-    ConfigSource,
+    own_values,
 )
 from ottla.model.ages import age_seconds
 from ottla.model.errors import (
@@ -375,5 +375,4 @@ async def _find(admin: ShareGroupAdmin, name: str) -> _Found:
 
 
 def _is_queue(entries: Iterable[ConfigEntry]) -> bool:
-    own = {each.key for each in entries if each.source is ConfigSource.DYNAMIC_GROUP_CONFIG}
-    return own >= QUEUE_MARKERS
+    return own_values(entries).keys() >= QUEUE_MARKERS

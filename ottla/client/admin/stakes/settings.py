@@ -23,6 +23,7 @@ from ottla.model.administration import (
     ConfigResourceType,
     ConfigSource,
     own_source,
+    own_values,
 )
 from ottla.model.errors import (
     InvalidConfigError,
@@ -93,10 +94,6 @@ def _replicas(topic: TopicDescription) -> int:
     return max(len(each.replicas) - len(each.removing_replicas) for each in topic.partitions)
 
 
-def _own(entries: Iterable[ConfigEntry]) -> dict[str, str]:
-    return {it.key: it.value for it in entries if it.source is ConfigSource.DYNAMIC_TOPIC_CONFIG}
-
-
 def _fallback(entry: ConfigEntry) -> str:
     if entry.fallback_value is None:
         raise UnsupportedVersionError(
@@ -113,7 +110,7 @@ async def _of_topic(
     (topic,) = await admin.describe_topics([resource.name])
     check_min_insync(values, replicas or _replicas(topic), str(resource))
     entries = (await admin.describe_configs([resource], keys=KEYS))[resource]
-    own = _own(entries)
+    own = own_values(entries)
     defaults = {
         _DEFAULT_OF[each.key]: _fallback(each) if each.key in own else each.value
         for each in entries
@@ -198,7 +195,7 @@ async def _of_defaults(
         if isinstance(entries, OttlaError):
             unchecked.append(resource.name)
             continue
-        topic, own = topics[resource], _own(entries)
+        topic, own = topics[resource], own_values(entries)
         hosts = {broker for each in topic.partitions for broker in each.replicas}
         for risk in dict.fromkeys(
             risk
