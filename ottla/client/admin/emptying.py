@@ -13,8 +13,6 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.cancelling import cancel_before_deletion
 from ottla.client.admin.logs import CHANGE_RETRY_S, Count, Logs, total_of
 from ottla.client.admin.protection import check_not_protected
-from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import PolicyViolationError, TopicAuthorizationError
 from ottla.model.ids import TopicPartition
@@ -80,14 +78,6 @@ async def delete_previewed(admin: Admin, topic: str, topic_id: UUID) -> None:
 def allows_emptying(policy: str) -> bool:
     """Return whether records can be deleted under a ``cleanup.policy``; empty means unknown."""
     return "delete" in policy or "compact" not in policy
-
-
-def retention_limit(settings: Mapping[str, str], key: str) -> int:
-    """Return a topic's limit of retention, or else the default one; -1 if there is none."""
-    policy, limit = (
-        settings.get(each, TOPIC_SETTINGS[each].default) for each in ("cleanup.policy", key)
-    )
-    return int(limit) if "delete" in split_list(policy) else -1
 
 
 async def cleanup_policy(admin: Admin, topic: str) -> str:

@@ -6,10 +6,11 @@ A topic that the import has created loses the limit. For any other, the import f
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from math import inf
 from typing import Final
 
-from ottla.client.admin.emptying import retention_limit
 from ottla.client.admin.stakes.topic_records import SOON_MS
+from ottla.client.admin.stakes.topic_risks import Settings
 from ottla.client.admin.topics import TopicAdmin
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidConfigError, TopicAuthorizationError
@@ -49,19 +50,18 @@ class Import:
         self, *, now_ms: int, oldest_ms: int | None = None, partition_bytes: int = 0
     ) -> dict[str, str]:
         """Return the settings that would delete such records, each with the reason."""
-        age_ms, size_bytes = (
-            retention_limit(self._settings, key) for key in ("retention.ms", "retention.bytes")
-        )
+        limit = Settings(self._settings, defaults={}).limit
+        age_ms, size_bytes = limit("retention.ms"), limit("retention.bytes")
         keeps = f"topic {self._topic} {'keeps' if self._is_known else 'by default keeps'}"
         limits = {}
         is_stamped = self._settings.get("message.timestamp.type") == "LogAppendTime"
-        expires = age_ms >= 0 and not is_stamped
-        if expires and oldest_ms is not None and oldest_ms < expiry_time_ms(age_ms, now_ms):
+        expires = age_ms < inf and not is_stamped
+        if expires and oldest_ms is not None and oldest_ms < expiry_time_ms(int(age_ms), now_ms):
             limits["retention.ms"] = (
                 f"a record is {duration(now_ms - oldest_ms)} old, but {keeps} records for "
                 f"{duration(age_ms)}"
             )
-        if 0 <= size_bytes < partition_bytes:
+        if size_bytes < partition_bytes:
             limits["retention.bytes"] = (
                 f"the records have {as_size(partition_bytes)} per partition, but {keeps} "
                 f"{as_size(size_bytes)}"

@@ -159,6 +159,17 @@ class Logs:
             requests = {each: requests[each] for each, r in responses.items() if r.is_upper_bound}
         return counts
 
+    async def count_by_topic(
+        self, ranges: Mapping[TopicPartition, range]
+    ) -> dict[str, Count | None]:
+        """Count the records of each topic; ``None`` if one of its partitions has no count."""
+        counts = await self.count(ranges)
+        partitions = {name: self.partitions(name) for name in self.topic_ids}
+        return {
+            name: total_of(counts[each] for each in its) if counts.keys() >= set(its) else None
+            for name, its in partitions.items()
+        }
+
     async def last_records(
         self, bounds: Mapping[TopicPartition, range], count: int, *, with_aborted: bool = False
     ) -> dict[TopicPartition, int]:
@@ -258,12 +269,8 @@ async def records_of_topics(
 ) -> dict[str, Count | None]:
     """Return how many records each topic has; ``None`` if a partition is unavailable."""
     logs = Logs(admin, topics)
-    partitions = {topic.name: logs.partitions(topic.name) for topic in topics}
-    counts = await logs.count(await logs.bounds(p for its in partitions.values() for p in its))
-    return {
-        name: total_of(counts[each] for each in its) if counts.keys() >= set(its) else None
-        for name, its in partitions.items()
-    }
+    ranges = await logs.bounds(each for topic in topics for each in logs.partitions(topic.name))
+    return await logs.count_by_topic(ranges)
 
 
 class _Search:

@@ -68,12 +68,7 @@ async def _affected(
             for each, offsets in ranges.items()
             if each in sized
         }
-    counts = await logs.count(ranges)
-    partitions = {topic.name: logs.partitions(topic.name) for topic in topics}
-    return {
-        name: total_of(counts[each] for each in its) if counts.keys() >= set(its) else None
-        for name, its in partitions.items()
-    }
+    return await logs.count_by_topic(ranges)
 
 
 def _oldest(risk: Risk, partition: PartitionDescription, offsets: range) -> range:
