@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import ipaddress
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.config.addresses import Address
 from ottla.health.confirmation_checks import wrong_clocks
 from ottla.health.facts import NO_RESPONSE, Endpoint, Facts
 from ottla.health.finding import Finding, Severity
@@ -246,9 +246,4 @@ def _advertised_listeners(facts: Facts, wrong: Endpoint) -> str:
 
 
 def _is_loopback(host: str) -> bool:
-    if host == "localhost":
-        return True
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
+    return Address(host, 0).is_loopback

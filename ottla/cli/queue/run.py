@@ -184,7 +184,7 @@ def reset(
     is_own = any(each.topic_partition.topic == name for each in planned.changes)
     if is_own and (count := with_admin(connection, lambda to: scheduled_count(to, name))):
         say(
-            f"a reset keeps the queue's {_scheduled_text(count)}; to cancel all jobs, run "
+            f"a reset keeps the queue's {counted(count, 'scheduled job')}; to cancel all jobs, run "
             f"'ottla queue purge {name}'"
         )
     if dry_run:
@@ -217,10 +217,6 @@ def delete(
     confirm_stakes(lines, f"Delete queue {name}?", yes=yes)
     previewed.change(lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
     print(f"deleted queue {name}")
-
-
-def _scheduled_text(count: int | None) -> str:
-    return "any scheduled jobs" if count is None else counted(count, "scheduled job")
 
 
 def _summary(queue: QueueDescription) -> dict[str, object]:
