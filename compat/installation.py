@@ -152,7 +152,7 @@ def _install_librdkafka(directory: Path) -> None:
         {
             "curl/curl.h": "libcurl4-openssl-dev",  # it gets tokens with it
             "openssl/ssl.h": "libssl-dev",
-            "rapidjson/schema.h": "rapidjson-dev",  # three of its tests read statistics with it
+            "rapidjson/schema.h": "rapidjson-dev",  # four of its tests read statistics with it
             "zlib.h": "zlib1g-dev",
             "zstd.h": "libzstd-dev",
         }
@@ -163,7 +163,9 @@ def _install_librdkafka(directory: Path) -> None:
     archive = directory / packed[0]["filename"]
     _unpack(archive, "--strip-components=3", "package/deps/librdkafka")
     (directory / "configure").chmod(0o755)
-    run("./configure", "--enable-curl", "--disable-sasl", cwd=directory)
+    # GCC 15 and newer reject a template in RapidJSON 1.1.0 that nothing uses.
+    flags = ("--enable-curl", "--disable-sasl", "--CXXFLAGS=-Wno-template-body")
+    run("./configure", *flags, cwd=directory)
     say("  compiling librdkafka (about 2 minutes)")
     run("make", "-j1", "libs", cwd=directory)
     say("  compiling its tests (about 2 minutes)")
@@ -515,7 +517,7 @@ COMPONENTS: Final = {
         Component(name="librdkafka-header", version="1", recipe=unpacked_debian("librdkafka-dev")),
         Component(name="novel", version=NOVEL_VERSION, recipe=_install_novel),
         Component(
-            name="librdkafka", version=LIBRDKAFKA_VERSION, recipe=_install_librdkafka, revision=3
+            name="librdkafka", version=LIBRDKAFKA_VERSION, recipe=_install_librdkafka, revision=4
         ),
         Component(
             name="node-clients",
