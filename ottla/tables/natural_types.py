@@ -22,7 +22,7 @@ from ottla.record.shapes import FORMATTED, TEXT
 from ottla.record.tabular import HEADERS, OFFSET, PARTITION, RAW_VALUE
 from ottla.schemas.codec.base import SchemaMismatchError, unexpected
 from ottla.tables.batches import header_values
-from ottla.tables.column_types import JSON, NULL
+from ottla.tables.column_types import JSON, NULL, inner_types
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import TEXT_OR_TIME, Evidence
 from ottla.tables.formats import Format
@@ -63,6 +63,10 @@ class Records:
             if not isinstance(found, dict) and (found or not is_partial):
                 yield found or TEXT, rows
 
+    def declares_inside(self, name: str) -> bool:
+        """Return whether a header declares a type within the objects of a field."""
+        return any(_has_object(fields.get(name)) for (fields, _), _ in self._headers)
+
     @cached_property
     def _headers(self) -> list[tuple[Declaration, Any]]:
         if self.raw[HEADERS].null_count == len(self.raw):
@@ -95,6 +99,8 @@ class NaturalTypes:
         self.watched: dict[Path, Evidence] = {}
         self.converted: set[Path] = set()
         """The fields that a query needs converted, apart from those that the user has asked for."""
+        self.declared_maps: set[str] = set()
+        """The fields with a map whose keys have declared types, and no specified one."""
         self._declared: set[Path] = set()
         """The fields for which a record declares another type than text."""
         self._long: set[Path] = set()
@@ -135,6 +141,15 @@ class NaturalTypes:
 
     def relevant(self, stored: pa.StructType, records: Records) -> pa.StructType:
         """Note which fields the records declare, and return those that :meth:`observe` needs."""
+        for field in stored:
+            has_map = any(map(types.is_map, inner_types(field.type)))
+            paths = (path for path, _ in leaves_of(field.type, (field.name,)))
+            if (
+                has_map
+                and records.declares_inside(field.name)
+                and not any(map(self._told_type, paths))
+            ):
+                self.declared_maps.add(field.name)
         names = set()
         for path, _ in leaves_of(stored):
             if any(name not in (TEXT, TEXT_OR_TIME) for name, _ in records.declarations(path)):
@@ -271,6 +286,10 @@ def doubt_about(name: str, evidence: Evidence) -> str | None:
         f"column {name} is text, because {obstacle}; convert it in SQL with {conversion}, or "
         f'specify types={{"{name}": "text"}} if it is meant as text'
     )
+
+
+def _has_object(declared: object) -> bool:
+    return _has_object(declared[0]) if isinstance(declared, list) else isinstance(declared, dict)
 
 
 def _texts(leaf: pa.Array) -> pa.Array:

@@ -81,12 +81,17 @@ class Planner:
                     topic.decoder.needs_all_fields and dataset.scanned.isdisjoint(fields)
                 ):
                     topic.learn_all()
+                declared = sorted(self._named(topic) & topic.natural.declared_maps)
+                topic.restart_without_maps([_declared_map(name) for name in declared])
             self._check_plan()
             if not self._statement.describes and self._doubts():
                 for topic in self.topics:  # a later record may settle them
                     topic.learn_all()
                 self._check_plan()
-                raise_doubts(self._doubts())
+                doubts = self._doubts()
+                for topic in self.topics:
+                    topic.restart_without_maps(doubts)
+                raise_doubts(doubts)
 
     def _check_plan(self) -> None:
         if self._knowledge != self._known() and self._current() != self._planned:
@@ -194,6 +199,13 @@ class Planner:
             for topic in self.topics:
                 stack.enter_context(topic.learning)
             yield
+
+
+def _declared_map(name: str) -> str:
+    return (
+        f"a later record declares types for the keys of column {name}, which was read as a map; "
+        "specify infer_all=True to use all records"
+    )
 
 
 def _may_concern(error: str, type_name: str) -> bool:

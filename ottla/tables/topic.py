@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
@@ -306,14 +306,25 @@ class Topic:
     def doubts(self, columns: Collection[str]) -> list[str]:
         """Return what may make the values of these columns wrong."""
         paths = (path for path in self.natural.watched if column_name(path[0]) in columns)
-        return [doubt for path in paths for doubt in self.natural.doubts(path)]
+        found = [(path, doubt) for path in paths for doubt in self.natural.doubts(path)]
+        # The path of a map's values remains watched after the map has become a struct.
+        current = dict(leaves_of(self.decoder.fields)) if found else {}
+        return [doubt for path, doubt in found if path in current]
+
+    def restart_without_maps(self, doubts: Sequence[str]) -> None:
+        """Raise :exc:`RestartError` if the doubts may come from the one type of a map."""
+        if doubts and self.decoder.has_inferred_maps:
+            self.decoder.allows_maps, self._fully_watched = False, None
+            self._observe_sample()
+            raise RestartError(TableError("\n".join(doubts)))
 
     def _check_doubts(self, columns: Collection[str]) -> None:
         """A later record may settle a doubt, such as whether the day or the month is first."""
         if doubts := self.doubts(columns):
             before = self.decoder.columns
             self.learn_all()
-            raise_doubts(self.doubts(columns))
+            self.restart_without_maps(remaining := self.doubts(columns))
+            raise_doubts(remaining)
             if self.decoder.columns != before:
                 raise restart_for(doubts[0].partition("; ")[0])
 

@@ -12,6 +12,7 @@ import pytest
 
 from ottla import tables
 from ottla.client import DeserializationError
+from ottla.client.blocking import Producer
 from ottla.tables.formats import Json
 from ottla.tables.topic import SAMPLE_ROWS
 from tests.tables.topics import T0, assert_holds, encoded, fields
@@ -278,6 +279,60 @@ def test_sparse_object_stays_a_struct_unless_that_is_large(topics, rows, kind):
     topic = topics.new({"cart": {f"sku{n}": n}} for n in range(rows))
 
     assert isinstance(topics.read(topic)["cart"].type, kind)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("typed", "largest"), [(False, "35.6"), (True, 35.6)])
+def test_text_under_other_keys_of_a_map_does_not_put_a_number_in_doubt(topics, typed, largest):
+    colours = [{"item": {f"k{n % 100}": "red"}} for n in range(100 if typed else 6_000)]
+    topic = topics.new([{"item": {"price": "9.4"}}, {"item": {"price": "35.6"}}, *colours])
+    query = f"select max(item.price) from {topic}"
+
+    assert topics.sql(query, typed=typed)[0].to_pylist() == [largest]
+    assert dict(topics.column(topic, "item", typed=typed)[1])["price"] == largest
+    topics.send(topic, [{"item": {"price": "soon"}}])
+    with pytest.raises(tables.TableError, match=r"column item\.price is text, because 'soon'"):
+        topics.sql(query, typed=typed)
+
+
+def sparse_and_declared(topics, items, filler):
+    """Return a topic whose carts are large enough for a map, with the header of their types."""
+    topic, others = topics.new([]), [{f"k{1 + n % 199}": filler} for n in range(3_000)]
+    with Producer(topics.bootstrap) as producer:
+        for cart in [*({"k0": each} for each in items), *others]:
+            producer.send(topic, {"cart": cart})
+    return topic
+
+
+@pytest.mark.slow
+def test_declared_decimals_in_a_map_are_added_exactly(topics):
+    topic = sparse_and_declared(topics, [Decimal("0.1"), Decimal("0.2")], Decimal(1))
+
+    assert topics.sql(f"select sum(cart.k0) from {topic}")[0].to_pylist() == [Decimal("0.3")]
+
+
+@pytest.mark.slow
+def test_declared_decimals_in_the_objects_of_a_map_keep_their_type(topics):
+    prices = [[{"price": Decimal(each)}] for each in ("9.4", "35.6")]
+    topic = sparse_and_declared(topics, prices, [{"price": Decimal(1)}])
+
+    assert topics.sql(f"select max(cart.k0[1].price) from {topic}")[0][0].as_py() == Decimal("35.6")
+
+
+@pytest.mark.slow
+def test_specified_type_of_a_map_takes_precedence_over_the_declared_ones(topics):
+    topic = sparse_and_declared(topics, [Decimal("0.5")], Decimal(1))
+
+    result = topics.sql(f"select max(cart.k0) from {topic}", types={"cart": "double"})
+
+    assert (result[0].type, result[0].to_pylist()) == (pa.float64(), [0.5])
+
+
+@pytest.mark.slow
+def test_read_keeps_a_map_with_the_text_of_its_declared_values(topics):
+    topic = sparse_and_declared(topics, [Decimal("0.10"), "NA"], Decimal(1))
+
+    assert topics.column(topic, "cart")[:2] == [[("k0", "0.10")], [("k0", "NA")]]
 
 
 @pytest.mark.slow
