@@ -17,6 +17,7 @@ from ottla.client.admin.protection import check_deletable
 from ottla.client.admin.queue_state import scheduled_count
 from ottla.client.admin.session import session_of
 from ottla.client.admin.sizes import with_sizes
+from ottla.client.admin.stakes.deletions import scheduled_text
 from ottla.client.admin.stakes.partitions import of_more_partitions
 from ottla.client.admin.values import NewTopic
 from ottla.config.quantities import setting_text_of
@@ -125,10 +126,10 @@ async def delete_topic(page: Page) -> Response:
     records = "all its records" if row.records is None else f"its {row.records.text()}"
     archived = f" local, {as_size(row.archived_bytes)} archived" if row.archived_bytes else ""
     size = "" if row.amount is None else f" ({as_size(row.amount.bytes)}{archived})"
-    scheduled = await scheduled_count(admin, name)
+    scheduled = scheduled_text(await scheduled_count(admin, name))
     says = [
         f"This permanently deletes the topic {name}, its settings and {records}{size}.",
-        *([f"Its {counted(scheduled, 'scheduled record')} will be dropped."] if scheduled else ()),
+        *([f"It also drops {scheduled}."] if scheduled else ()),
         "Applications that read or write it will get errors.",
         "Disk space is freed after file.delete.delay.ms (one minute by default).",
     ]

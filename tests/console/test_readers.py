@@ -262,6 +262,14 @@ async def test_form_does_not_change_a_recreated_queue(site, action, status):
     assert (await site.admin.describe_queue(name)).waiting == 1
 
 
+async def test_question_before_deleting_a_topic_names_its_scheduled_records(site):
+    name = await new_queue(site, "delayed", {"task": "remind"}, delay=3600)
+
+    question = await site.post(f"/topics/{name}/delete")
+
+    assert "It also drops 1 scheduled record." in question.text
+
+
 async def test_run_now_names_its_job(site):
     name = await new_queue(
         site,

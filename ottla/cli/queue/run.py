@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Final
 
-from ottla.cli.admin_call import failing_if_incomplete, with_admin
+from ottla.cli.admin_call import failing_if_incomplete, unless_missing, with_admin
 from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
@@ -202,21 +202,20 @@ def delete(
 ) -> None:
     """Show what would be lost, ask, and delete a queue."""
 
-    async def losses(admin: Admin) -> list[str] | None:
-        try:
+    async def check(admin: Admin) -> list[str] | None:
+        with unless_missing(f"queue {name}", GroupIdNotFoundError, if_exists=if_exists):
             return await of_deleting_queue(admin, name, keep_topic=keep_topic)
-        except GroupIdNotFoundError:
-            if not if_exists:
-                raise
-            return None
+        return None
+
+    async def call(admin: Admin) -> None:
+        with unless_missing(f"queue {name}", GroupIdNotFoundError, if_exists=if_exists):
+            await admin.delete_queue(name, keep_topic=keep_topic)
+            print(f"deleted queue {name}")
 
     previewed = PreviewedTopics(connection, [name])
-    if (lines := with_admin(connection, losses)) is None:
-        say(f"queue {name} does not exist")
-        return
-    confirm_stakes(lines, f"Delete queue {name}?", yes=yes)
-    previewed.change(lambda admin: admin.delete_queue(name, keep_topic=keep_topic))
-    print(f"deleted queue {name}")
+    if (stakes := with_admin(connection, check)) is not None:
+        confirm_stakes(stakes, f"Delete queue {name}?", yes=yes)
+        previewed.change(call)
 
 
 def _summary(queue: QueueDescription) -> dict[str, object]:

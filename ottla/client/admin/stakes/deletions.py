@@ -34,15 +34,20 @@ async def _records(admin: Admin, topics: Sequence[TopicDescription]) -> list[str
     ]
 
 
+def scheduled_text(count: int | None, noun: str = "record") -> str:
+    """Return how many records are scheduled; nothing only if there are known to be none."""
+    if count is None:
+        return f"any scheduled {noun}s"
+    return counted(count, f"scheduled {noun}") if count else ""
+
+
 async def of_deleting_topic(admin: Admin, name: str) -> list[str]:
     """Return the stakes; raises if the topic does not exist, or brokers would reject that."""
     topics = await admin.describe_topics([name])
     await check_deletable(admin, name)
     lost = await _records(admin, topics)
-    if (scheduled := await scheduled_count(admin, name)) != 0:
-        lost.append(
-            counted(scheduled, "scheduled record") if scheduled else "any scheduled records"
-        )
+    if scheduled := scheduled_text(await scheduled_count(admin, name)):
+        lost.append(scheduled)
     return [f"deleting topic {name} permanently deletes {' and '.join(lost)}"] if lost else []
 
 
@@ -85,10 +90,7 @@ async def of_deleting_queue(admin: Admin, name: str, *, keep_topic: bool) -> lis
     deletes_topic = name in own and not keep_topic
     if queue.unfinished or queue.unavailable or any(it.start_offset for it in queue.partitions):
         stakes.append(f"queue {name} has {counted(queue.unfinished, 'unfinished record')}")
-    if queue.scheduled != 0:
-        jobs = (
-            counted(queue.scheduled, "scheduled job") if queue.scheduled else "any scheduled jobs"
-        )
+    if jobs := scheduled_text(queue.scheduled, "job"):
         stakes.append(f"{jobs} will be {'lost' if deletes_topic else f'delivered to topic {name}'}")
     if queue.dead_letter_topic in own and queue.dead != 0:
         lost = "all dead letters" if queue.dead is None else counted(queue.dead, "dead letter")
