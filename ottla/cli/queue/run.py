@@ -203,9 +203,10 @@ def delete(
     """Show what would be lost, ask, and delete a queue."""
 
     async def check(admin: Admin) -> list[str] | None:
+        stakes = None
         with unless_missing(f"queue {name}", GroupIdNotFoundError, if_exists=if_exists):
-            return await of_deleting_queue(admin, name, keep_topic=keep_topic)
-        return None
+            stakes = await of_deleting_queue(admin, name, keep_topic=keep_topic)
+        return stakes
 
     async def call(admin: Admin) -> None:
         with unless_missing(f"queue {name}", GroupIdNotFoundError, if_exists=if_exists):
