@@ -1,5 +1,7 @@
 """A broker records the erasures that it may, rejects the others, and never logs a key."""
 
+import asyncio
+
 import pytest
 
 from ottla.client import Admin, OffsetRange
@@ -96,6 +98,20 @@ async def test_repeated_request_changes_nothing_and_another_with_its_id_is_rejec
             await broker.admin.erase([TOPIC], **first | change, erasure_id="one")
 
     assert [each.topics for each in await broker.admin.describe_erasures()] == [before.topics]
+
+
+async def test_one_of_two_simultaneous_ranges_with_the_same_id_is_rejected(broker):
+    ranges = [OffsetRange(partition=0, start_offset=at, end_offset=at + 1) for at in (0, 1)]
+
+    results = await asyncio.gather(
+        *(broker.admin.erase([TOPIC], offsets=[each], erasure_id="one") for each in ranges),
+        return_exceptions=True,
+    )
+
+    (status,) = await broker.admin.describe_erasures()
+    (recorded,) = status.topics[0].offsets
+    assert results.pop(ranges.index(recorded)) == "one"
+    assert "another erasure has the id 'one'" in str(results[0])
 
 
 async def test_wrong_request_is_rejected_and_records_nothing(broker):

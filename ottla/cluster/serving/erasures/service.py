@@ -71,11 +71,8 @@ class BrokerErasuresService:
         await self._catch_up.wait()
         salt, digests = await self._digests(request)
         if (known := self._known(request.erasure_id)) is not None:
-            if known.key_digests == digests and _has_same_range(known, request):
-                return
-            raise InvalidRequestError(
-                f"another erasure has the id {request.erasure_id!r}; choose a new id"
-            )
+            _check_is_same(known, request, digests)
+            return
         principal, host = CALLER.get()
         asked_at_ms = self._clock.wall_ms()
         partition_count = reached_partition_count(self._metadata.image, request.topics)
@@ -109,6 +106,10 @@ class BrokerErasuresService:
             ),
             timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS,
         )
+        # The id may have been taken meanwhile, and the controller does not compare offsets.
+        recorded = self._known(request.erasure_id)
+        assert recorded is not None, request.erasure_id
+        _check_is_same(recorded, request, digests)
 
     async def describe(self, ids: Collection[str] = (), after_id: str = "") -> ErasurePage:
         await self._catch_up.wait()
@@ -170,6 +171,13 @@ def _first_page(erasures: Iterable[Erasure]) -> tuple[list[Erasure], bool]:
         page.append(erasure)
         partitions += sum(len(topic.partitions) for topic in erasure.topics)
     return page, False
+
+
+def _check_is_same(known: Erasure, request: ErasureRequest, digests: bytes) -> None:
+    if known.key_digests != digests or not _has_same_range(known, request):
+        raise InvalidRequestError(
+            f"another erasure has the id {request.erasure_id!r}; choose a new id"
+        )
 
 
 def _has_same_range(known: Erasure, request: ErasureRequest) -> bool:
