@@ -34,11 +34,13 @@ class Holdings:
 
     async def of(self, erasure_ids: Sequence[str]) -> Sequence[Holding]:
         """Return the holdings of some erasures."""
-        wanted = set(erasure_ids)
-        erasures = [each for each in self._metadata.image.erasures if each.erasure_id in wanted]
+        index = self._metadata.erasures
+        numbers = {each: index.number_of(each) for each in erasure_ids}
+        erasures = [index.erasures[number] for number in sorted(numbers.values()) if number >= 0]
         found = [
             Holding(erasure_id=each, place=HolderKind.REPLICA, reason="its metadata is behind")
-            for each in sorted(wanted - {each.erasure_id for each in erasures})
+            for each in sorted(numbers)
+            if numbers[each] < 0
         ]
         counts: Counter[tuple[str, HolderKind]] = Counter()
         for source in self._sources:

@@ -123,8 +123,8 @@ class BrokerErasuresService:
         return ErasurePage(erasures=statuses, has_more=has_more)
 
     def _known(self, erasure_id: str) -> Erasure | None:
-        erasures = self._metadata.image.erasures
-        return next((each for each in erasures if each.erasure_id == erasure_id), None)
+        number = self._metadata.erasures.number_of(erasure_id)
+        return self._metadata.image.erasures[number] if number >= 0 else None
 
     async def _digests(self, request: ErasureRequest) -> tuple[bytes, bytes]:
         """Return the salt and the digests, which are the same for a retry at another broker."""
@@ -137,12 +137,13 @@ class BrokerErasuresService:
         return salt, await loop.run_in_executor(self._workers, key_digests, request.keys, salt)
 
     async def _selected(self, ids: frozenset[str], after_id: str) -> list[Erasure]:
-        erasures = self._metadata.image.erasures
-        positions = {each.erasure_id: at async for at, each in paced(enumerate(erasures))}
-        if unknown := (ids | {after_id} if after_id else ids) - positions.keys():
+        index = self._metadata.erasures
+        await index.catch_up()
+        named = ids | {after_id} if after_id else ids
+        if unknown := [each async for each in paced(named) if index.number_of(each) < 0]:
             raise ResourceNotFoundError(f"there is no erasure {min(unknown)[:100]!r}; check its id")
         selected = []
-        async for erasure in paced(erasures[positions.get(after_id, -1) + 1 :]):
+        async for erasure in paced(index.erasures[index.number_of(after_id) + 1 :]):
             topics = [Resource(ResourceType.TOPIC, each.name) for each in erasure.named_topics]
             if erasure.erasure_id in ids:
                 for topic in topics:

@@ -44,8 +44,6 @@ class CopyGate:
         self._clock = clock
         self._holds: dict[str, _Hold] = {}
         """By the id of the erasure."""
-        self._erasure_count = 0
-        """How many erasures of the metadata have been compared with the holds."""
 
     async def hold(self, erasure_id: str, partitions: Collection[PartitionId]) -> bool:
         """Hold copies for an erasure; return whether the ends of these logs may be stated."""
@@ -55,7 +53,6 @@ class CopyGate:
             return False
         held = frozenset(partitions).union(earlier.partitions if earlier else ())
         self._holds[erasure_id] = _Hold(held, self._clock.now_ms() + HOLD_MS)
-        self._erasure_count = 0  # The request may be a retry of one that is recorded.
         return True
 
     async def expire(self) -> None:
@@ -84,7 +81,5 @@ class CopyGate:
             raise LeaderNotAvailableError(f"an erasure in {name} is starting; retry")
 
     def _end_recorded(self) -> None:
-        erasures = self._metadata.image.erasures
-        for each in erasures[self._erasure_count :] if self._holds else ():
-            self._holds.pop(each.erasure_id, None)
-        self._erasure_count = len(erasures)
+        index = self._metadata.erasures
+        self._holds = {name: it for name, it in self._holds.items() if index.number_of(name) < 0}
