@@ -21,6 +21,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.topic_names import no_partition_error
 from ottla.v1 import cluster_pb2, topics_pb2
 
 
@@ -96,10 +97,7 @@ class ClusterMetadata:
         if topic is not None and topic.error is not None:
             return topic.error
         if topic is not None and topic_partition.partition >= len(topic.partitions):
-            return UnknownTopicOrPartitionError(
-                f"topic {topic_partition.topic!r} has no partition {topic_partition.partition}: it "
-                f"has {len(topic.partitions)}, numbered from 0"
-            )
+            return no_partition_error(*topic_partition, len(topic.partitions))
         reason = ""
         if topic is not None and topic_partition.partition < len(topic.offline_reasons):
             reason = topic.offline_reasons[topic_partition.partition]

@@ -38,7 +38,12 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import ERASURES, VERSIONS
 from ottla.model.replacing import replace
-from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS, replaced_topic_error
+from ottla.model.topic_names import (
+    INTERNAL_TOPICS,
+    SCHEDULED_RECORDS,
+    no_partition_error,
+    replaced_topic_error,
+)
 
 
 def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
@@ -160,10 +165,7 @@ def _checked(image: ClusterImage, reach: TopicReach, rules: ElectionRules) -> To
     partitions = sorted(reach.partitions, key=lambda each: each.partition)
     for each in partitions:
         if not 0 <= each.partition < len(topic.partitions):
-            raise UnknownTopicOrPartitionError(
-                f"topic {topic.name!r} has no partition {each.partition}: it has "
-                f"{len(topic.partitions)}, numbered from 0"
-            )
+            raise no_partition_error(topic.name, each.partition, len(topic.partitions))
         epoch = topic.partitions[each.partition].leader_epoch
         if not 0 <= each.start_offset <= each.end_offset or each.leader_epoch > epoch:
             raise InvalidRequestError(

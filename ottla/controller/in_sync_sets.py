@@ -40,12 +40,12 @@ from ottla.model.errors import (
     InvalidUpdateVersionError,
     OttlaError,
     UnknownTopicIdError,
-    UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import BrokerId, PartitionEpoch, TopicPartition
 from ottla.model.image import BrokerImage, PartitionImage, TopicImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
+from ottla.model.topic_names import no_partition_error
 
 
 def alter_partitions(
@@ -107,7 +107,7 @@ def _find(state: MetadataState, requested: AlterPartition) -> tuple[TopicImage, 
         raise UnknownTopicIdError(f"there is no topic with id {requested.topic_id}")
     topic = state.image.topics[name]
     if not 0 <= requested.partition < len(topic.partitions):
-        raise UnknownTopicOrPartitionError(f"topic {name!r} has no partition {requested.partition}")
+        raise no_partition_error(name, requested.partition, len(topic.partitions))
     return topic, topic.partitions[requested.partition]
 
 

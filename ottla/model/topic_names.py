@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from ottla.model.errors import InvalidTopicError, UnknownTopicIdError
+from ottla.model.errors import InvalidTopicError, UnknownTopicIdError, UnknownTopicOrPartitionError
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 
 CONSUMER_OFFSETS: Final = "__consumer_offsets"
@@ -57,6 +57,13 @@ def check_topic_name_length(name: str) -> None:
             f"a topic name of {len(name)} characters is too long; use at most "
             f"{TOPIC_NAME_CHARACTERS_MAX}"
         )
+
+
+def no_partition_error(name: str, partition: int, count: int) -> UnknownTopicOrPartitionError:
+    """Return the error for a number that is not among a topic's ``count`` partitions."""
+    return UnknownTopicOrPartitionError(
+        f"topic {name!r} has no partition {partition}: it has {count}, numbered from 0"
+    )
 
 
 def replaced_topic_error(name: str) -> UnknownTopicIdError:

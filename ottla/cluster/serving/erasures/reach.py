@@ -19,15 +19,11 @@ from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.controller.erasures import reached_topics
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.erasures import PartitionReach, ReachKind, TopicReach
-from ottla.model.errors import (
-    LeaderNotAvailableError,
-    OffsetOutOfRangeError,
-    UnknownTopicOrPartitionError,
-)
+from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import BrokerId
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
-from ottla.model.topic_names import replaced_topic_error
+from ottla.model.topic_names import no_partition_error, replaced_topic_error
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.scheduler import paced
 
@@ -91,10 +87,7 @@ def _ranges(request: ErasureRequest, topic: TopicImage, kind: ReachKind) -> Sequ
         return [OffsetRange(partition=number) for number in range(count)]
     for each in request.offsets:
         if not 0 <= each.partition < count:
-            raise UnknownTopicOrPartitionError(
-                f"topic {topic.name!r} has no partition {each.partition}: it has {count}, "
-                "numbered from 0"
-            )
+            raise no_partition_error(topic.name, each.partition, count)
     return request.offsets
 
 

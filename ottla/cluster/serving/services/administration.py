@@ -19,6 +19,7 @@ from ottla.cluster.api.admin import DescribedQuorum
 from ottla.cluster.api.admin_requests import operation_of
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.api.request_errors import check_partition_count
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.quorum.controller.replica_moves import MeasureDisks
@@ -41,14 +42,13 @@ from ottla.controller.requests import (
 from ottla.model.administration import PlannedMove, QuorumNode
 from ottla.model.errors import (
     BrokerIdNotRegisteredError,
-    InvalidRequestError,
     RequestTimedOutError,
     Result,
     ThrottlingQuotaExceededError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
+from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
 
 VOTER_CHANGE_TIMEOUT_MS: Final = 15_000
@@ -144,7 +144,7 @@ class BrokerAdministrationService:
     async def reassign(
         self, partitions: Sequence[Reassignment], *, keeps_replication_factor: bool = False
     ) -> list[tuple[TopicPartition, Result[None]]]:
-        _check_count(len(partitions))
+        check_partition_count(len(partitions))
         return _results(
             await self._controller.submit(
                 Reassign(
@@ -167,7 +167,7 @@ class BrokerAdministrationService:
         unclean: bool,
         leader: BrokerId | None = None,
     ) -> list[tuple[TopicPartition, Result[None]]]:
-        _check_count(len(partitions))
+        check_partition_count(len(partitions))
         return _results(
             await self._controller.submit(
                 ElectLeaders(partitions=tuple(partitions) or None, unclean=unclean, leader=leader),
@@ -217,13 +217,6 @@ def _with_draining(image: ClusterImage, draining: Collection[BrokerId]) -> Clust
             )
         brokers[broker_id] = replace(brokers[broker_id], draining=True)
     return replace(image, brokers=brokers)
-
-
-def _check_count(count: int) -> None:
-    if count > PARTITIONS_PER_REQUEST_MAX:
-        raise InvalidRequestError(
-            f"the request has {count} partitions; specify at most {PARTITIONS_PER_REQUEST_MAX}"
-        )
 
 
 def _results(

@@ -22,14 +22,10 @@ from ottla.cluster.serving.subscribe.calls import FindOffset
 from ottla.cluster.serving.subscribe.options import outcomes_by_subscription
 from ottla.cluster.serving.subscribe.reader import TopicReader
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared
-from ottla.model.errors import (
-    InvalidRequestError,
-    OffsetOutOfRangeError,
-    OttlaError,
-    UnknownTopicOrPartitionError,
-)
+from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
+from ottla.model.topic_names import no_partition_error
 from ottla.record.subscription_ids import (
     EARLIEST_OFFSET,
     PlainPosition,
@@ -78,9 +74,7 @@ class PlainSubscription(BaseSubscription):
             return await self._verified(position)
         if isinstance(start, FromOffsets):
             if unknown := [number for number in start.offsets if not 0 <= number < count]:
-                raise UnknownTopicOrPartitionError(
-                    f"topic {self.topic.name!r} has no partition {unknown[0]}; use 0 to {count - 1}"
-                )
+                raise no_partition_error(self.topic.name, unknown[0], count)
             return [start.offsets.get(number, EARLIEST_OFFSET) for number in range(count)]
         if start is Start.EARLIEST:
             return [EARLIEST_OFFSET] * count
