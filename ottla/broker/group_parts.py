@@ -137,7 +137,6 @@ def wire_share_state(
     store = BrokerShareStateStore(
         groups,
         RemoteShareState(control.channels, address_by_id, broker_id=control.broker_id),
-        metadata,
         broker_id=control.broker_id,
         incarnation_id=control.incarnation_id,
     )

@@ -115,19 +115,10 @@ class CopySettings(Struct, frozen=True):
     """Whether the source may have records that are not on its brokers' disks."""
 
     @property
-    def deletes(self) -> bool:
-        """Whether the log's start can be moved."""
-        return "delete" in self._policy
-
-    @property
     def tombstone_ms(self) -> int | None:
         """How long a tombstone lasts at least; ``None`` if the topic is not compacted."""
-        is_compacted = "compact" in self._policy
+        is_compacted = "compact" in split_list(self.copied.get("cleanup.policy", "delete"))
         return int(self.copied.get("delete.retention.ms", 0)) if is_compacted else None
-
-    @property
-    def _policy(self) -> tuple[str, ...]:
-        return split_list(self.copied.get("cleanup.policy", "delete"))
 
 
 def settings_of_copy(settings: Iterable[SourceSetting]) -> CopySettings:

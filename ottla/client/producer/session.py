@@ -68,7 +68,6 @@ class ProducerSession[Handle: RecordHandle]:
         self, settings: ProducerSettings, handle_type: type[Handle], ledger: Ledger
     ) -> None:
         self._settings = settings
-        self._handle_type = handle_type
         self.connections = Connections(settings, has_small_responses=True)
         self.metadata = MetadataCache(
             self.connections,

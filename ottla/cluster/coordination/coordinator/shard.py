@@ -153,11 +153,6 @@ class HostedShard[Machine: ShardMachine]:
         return f"<HostedShard {self.log} {state}>"
 
     @property
-    def is_leading(self) -> bool:
-        """Whether the log has been read."""
-        return self._machine is not None
-
-    @property
     def is_ready(self) -> bool:
         """Whether :meth:`wait_ready` has nothing to wait for."""
         return self._machine is not None and not self._context.lease.is_interrupted

@@ -12,7 +12,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Protocol
 
 from ottla.cluster.api.deadline import Deadline
-from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import GroupsService
 from ottla.coordinator.requests import GroupRequest
 from ottla.coordinator.share.requests import ReadShareState, WriteShareState
@@ -53,7 +52,6 @@ class BrokerShareStateStore:
         self,
         groups: GroupsService,
         remote: RemoteCoordinators,
-        metadata: MetadataCache,
         *,
         broker_id: BrokerId,
         incarnation_id: bytes,
@@ -61,7 +59,6 @@ class BrokerShareStateStore:
         """``groups`` is this broker's service, without access control."""
         self._groups = groups
         self._remote = remote
-        self._metadata = metadata
         self._broker_id = broker_id
         self._incarnation_id = incarnation_id
         self._read_numbers = itertools.count(1)

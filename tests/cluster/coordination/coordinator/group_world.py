@@ -312,7 +312,7 @@ class GroupWorld(World):
     async def led(self, number: int = 0) -> HostedGroups:
         """Wait until a shard has been read, and return it."""
         shards = self.shards.shards
-        await until(lambda: number in shards and shards[number].is_leading)
+        await until(lambda: number in shards and shards[number].is_ready)
         return shards[number]
 
     @property

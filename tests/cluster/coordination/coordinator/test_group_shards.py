@@ -298,7 +298,7 @@ async def test_topic_created_without_the_lease_is_known_once_the_lease_is_back(
     shard.tick()
 
     assert "new" in groups.machine.images[-1].topics
-    assert shard.is_leading, "the log is read again only once"
+    assert shard.is_ready, "the log is read again only once"
 
 
 async def test_a_shard_ignores_a_change_of_controller(groups: GroupWorld) -> None:

@@ -141,7 +141,7 @@ class TransactionWorld(World):
     def states(self) -> list[TransactionState]:
         """Return those of all ids; none while the log is being read."""
         shard = self.shards.shards.get(0)
-        if shard is None or not shard.is_leading:
+        if shard is None or not shard.is_ready:
             return []
         all_ids = shard.transactions(states=(), producer_ids=(), older_than_ms=None)
         return [metadata.state for _, metadata in all_ids]
@@ -149,4 +149,4 @@ class TransactionWorld(World):
     async def led(self) -> None:
         """Wait until the log of the coordinator has been read."""
         shards = self.shards.shards
-        await until(lambda: 0 in shards and shards[0].is_leading)
+        await until(lambda: 0 in shards and shards[0].is_ready)
