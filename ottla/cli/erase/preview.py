@@ -28,9 +28,9 @@ from ottla.model.errors import (
     GroupIdNotFoundError,
     InvalidRecordError,
     RequestTimedOutError,
-    UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicId, TopicPartition
+from ottla.model.topic_names import no_partition_error
 from ottla.record.batch import RecordBatch
 from ottla.record.erasing import Eraser
 from ottla.record.records import Record, iterate_records
@@ -107,10 +107,7 @@ async def _ranges(
     given = {TopicPartition(topic.name, each.partition): each for each in request.offsets or ()}
     for each in given:
         if each not in logs:
-            raise UnknownTopicOrPartitionError(
-                f"topic {topic.name!r} has no partition {each.partition}: it has "
-                f"{len(topic.partitions)}, numbered from 0"
-            )
+            raise no_partition_error(topic.name, each.partition, len(topic.partitions))
     ranges = await logs.bounds(given or logs.partitions(topic.name))
     if request.from_ms is not None:
         starts = await logs.offsets_at(ranges, request.from_ms)
