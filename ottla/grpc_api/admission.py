@@ -15,12 +15,14 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   it grows by more than could still be copied, calls end with a retriable error: first those that
   are sending their first message, except the oldest; if that does not help, all that await one.
   Copying or parsing a large message blocks the event loop, and with it these measurements, while
-  gRPC's threads go on receiving. So messages are held back for as long as the memory grows fast.
+  gRPC's threads go on receiving. So after fast growth, or after a large message, all messages are
+  held back until the memory has stopped growing.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
@@ -348,15 +350,16 @@ class _Shedding:
         """Calls that await a message of unknown size, the oldest first."""
         self.queued: Final[dict[Reception, None]] = {}
         """Calls that wait for a turn or for memory; each holds a window, or its message."""
-        self._held: dict[Reception, int] = {}
-        """Calls that wait until the memory grows by at most so many bytes between measurements."""
+        self._held: list[Reception] = []
+        """Calls whose message has arrived, and that wait until the memory has stopped growing."""
+        self._is_growing = False
         self._memory = memory
         self._turns = turns
         self._timer: asyncio.TimerHandle | None = None
         self._used_bytes = 0
         """The last measurement."""
-        self._growth_bytes = 0
-        """The difference between the last two measurements."""
+        self._harmless_until_s = 0.0
+        """Until this time, too little can have arrived to be worth another look at the memory."""
         self._floor_bytes = 0
         """The least memory that was used while messages were awaited."""
         self._shed_at_bytes: int | None = None
@@ -369,19 +372,27 @@ class _Shedding:
             self._check_later()
 
     def hold_arrived(self, reception: Reception) -> bool:
-        """Put off copying a message of unknown size during fast growth; return whether it waits."""
-        if self._growth_bytes <= self._harmless_bytes:
-            return False
-        self._held[reception] = self._harmless_bytes
-        return True
+        """Put off copying a message, whose size is not known yet; return whether it must wait."""
+        if not self._is_growing and (now_s := time.monotonic()) >= self._harmless_until_s:
+            self._harmless_until_s = now_s + self._harmless_bytes / GRPC_RECEIVED_BYTES_PER_S_MAX
+            used_bytes = self._memory.used_bytes()
+            if used_bytes - self._used_bytes > self._harmless_bytes and any(
+                other is not reception for other in self.reading
+            ):
+                self._is_growing, self._used_bytes = True, used_bytes
+                self._check_later()
+        if self._is_growing:
+            self._held.append(reception)
+        return self._is_growing
 
     def hold_large(self, reception: Reception, size_bytes: int) -> bool:
-        """Put off parsing a large message until no others arrive; return whether it waits."""
+        """Put off parsing a large message; return whether it must wait."""
         self._memory.trim_later()
         if not self.reading or size_bytes <= self._harmless_bytes:
             return False
         self._measure()
-        self._held[reception] = MIB
+        self._is_growing = True
+        self._held.append(reception)
         self._check_later()
         return True
 
@@ -392,22 +403,23 @@ class _Shedding:
     def _check_later(self) -> None:
         spare_bytes = (self._memory.budget.limit_bytes - self._used_bytes) / 4
         interval_ms = 1000 * spare_bytes / GRPC_RECEIVED_BYTES_PER_S_MAX
-        is_holding = self._held or self._growth_bytes > self._harmless_bytes
-        interval_max_ms = GRPC_SHED_PAUSE_MS if is_holding else MEMORY_CHECK_INTERVAL_MAX_MS
+        interval_max_ms = GRPC_SHED_PAUSE_MS if self._is_growing else MEMORY_CHECK_INTERVAL_MAX_MS
         interval_ms = min(max(interval_ms, MEMORY_CHECK_INTERVAL_MIN_MS), interval_max_ms)
         if self._timer is not None:
             self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(interval_ms / 1000, self._check)
 
     def _check(self) -> None:
-        self._timer, self._growth_bytes = None, 0
+        self._timer = None
         if self.reading or self.queued:
             self._measure()
             self._check_later()
-        for reception, growth_bytes_max in list(self._held.items()):
-            if self._growth_bytes <= growth_bytes_max:
-                del self._held[reception]
+        else:
+            self._is_growing = False
+        if not self._is_growing:
+            for reception in self._held:
                 reception.resume()
+            self._held.clear()
 
     def _measure(self) -> None:
         """Shed calls unless what may be in transit fits twice more."""
@@ -415,7 +427,8 @@ class _Shedding:
         if self._is_short(used_bytes):
             self._memory.trim()
             used_bytes = self._memory.used_bytes()
-        self._growth_bytes, self._used_bytes = used_bytes - self._used_bytes, used_bytes
+        growth_bytes, self._used_bytes = used_bytes - self._used_bytes, used_bytes
+        self._is_growing = growth_bytes > (MIB if self._is_growing else self._harmless_bytes)
         self._floor_bytes = min(self._floor_bytes, used_bytes)
         if not self._is_short(used_bytes):
             self._shed_at_bytes = None

@@ -190,28 +190,55 @@ async def test_call_that_is_shed_as_its_message_arrives_does_not_copy_it() -> No
     first, oldest, second = process.calls(3, brings_records=False)
     await being_read([])
 
-    process.used_bytes = 256 * MIB
     first.message.set_result(LARGE)
     second.message.set_result(LARGE)
+    await asyncio.sleep(0)  # Both have arrived, and neither is copied yet.
+    process.used_bytes = 256 * MIB
 
     assert await second.is_rejected()
     assert not second.is_copied.is_set()
     await oldest.send(b"small")
 
 
-async def test_no_message_is_copied_until_the_memory_stops_growing_fast() -> None:
+async def test_after_fast_growth_no_message_is_copied_until_the_memory_is_steady() -> None:
     process = Process()
     call, _ = process.calls(2, brings_records=False)
     await being_read([])
     process.growth_bytes = 20 * MIB
     await process.measured(times=1)
 
+    process.growth_bytes = 2 * MIB
     call.message.set_result(LARGE)
-    await process.measured(times=2)
+    await process.measured(times=3)
     assert not call.is_copied.is_set()
 
     process.growth_bytes = 0
     assert await call.received is LARGE
+
+
+async def test_growth_since_the_last_measurement_holds_a_message_back() -> None:
+    process = Process()
+    call, _ = process.calls(2, brings_records=False)
+    await being_read([])
+
+    process.used_bytes += 60 * MIB
+    call.message.set_result(LARGE)
+    await being_read([])
+
+    assert not call.is_copied.is_set()
+    assert await call.received is LARGE
+
+
+async def test_a_large_message_does_not_wait_if_no_other_is_awaited() -> None:
+    process = Process()
+    (call,) = process.calls(1)
+    await being_read([])
+
+    process.used_bytes += len(LARGE)
+    call.message.set_result(LARGE)
+    await being_read([])
+
+    assert call.received.done()
 
 
 async def test_a_large_request_is_not_parsed_while_other_messages_arrive() -> None:
