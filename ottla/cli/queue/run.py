@@ -202,10 +202,10 @@ def delete(
 ) -> None:
     """Show what would be lost, ask, and delete a queue."""
 
-    async def check(admin: Admin) -> list[str] | None:
-        stakes = None
+    async def check(admin: Admin) -> dict[str, list[str]]:
+        stakes = {}
         with unless_missing(f"queue {name}", GroupIdNotFoundError, if_exists=if_exists):
-            stakes = await of_deleting_queue(admin, name, keep_topic=keep_topic)
+            stakes[name] = await of_deleting_queue(admin, name, keep_topic=keep_topic)
         return stakes
 
     async def call(admin: Admin) -> None:
@@ -214,8 +214,8 @@ def delete(
             print(f"deleted queue {name}")
 
     previewed = PreviewedTopics(connection, [name])
-    if (stakes := with_admin(connection, check)) is not None:
-        confirm_stakes(stakes, f"Delete queue {name}?", yes=yes)
+    if stakes := with_admin(connection, check):
+        confirm_stakes(stakes[name], f"Delete queue {name}?", yes=yes)
         previewed.change(call)
 
 
