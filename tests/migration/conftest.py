@@ -1,8 +1,8 @@
-"""``make migration`` types docs/migration.md against Apache Kafka 4.3, 3.9 and 3.5.
+"""``make migration`` types docs/migration.md against Apache Kafka 4.4, 3.9 and 3.5.
 
 Kafka has TLS and SCRAM, and applications run throughout. The check kills the mirror and a broker on
 each side, then compares every record, and what each group has read. The directory of a run keeps a
-``transcript``. With Kafka 4.3, it also moves a Kafka Streams application, and takes the way back.
+``transcript``. With Kafka 4.4, it also moves a Kafka Streams application, and takes the way back.
 """
 
 import os
