@@ -2,6 +2,7 @@
 
 import io
 import json
+import math
 from typing import Any
 
 import fastavro
@@ -35,10 +36,21 @@ def through_fastavro(topic):
     return relay
 
 
+def with_one_nan(mapping):
+    """Return a dictionary whose key NaN can be looked up, which needs the same object."""
+    found = {
+        math.nan if isinstance(key, float) and math.isnan(key) else key: item
+        for key, item in mapping.items()
+    }
+    return found if len(found) == len(mapping) else mapping
+
+
 def assert_alike(read, sent):
     """Allow the documented differences: null for NaN, equal numbers, and untyped parts."""
     if any(sent is each for each in AWKWARD[Any] + AWKWARD[dict[str, Any]]):
         return
+    if isinstance(sent, dict):
+        read, sent = with_one_nan(read), with_one_nan(sent)
     if names := field_names(type(sent)):
         assert type(read) is type(sent)
         pairs = [(getattr(read, name), getattr(sent, name)) for name in names]
