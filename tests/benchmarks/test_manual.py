@@ -1,4 +1,4 @@
-"""A published table is whole, reliable, and of one commit on one machine, whoever wins."""
+"""A published table is whole, reliable, and of one commit on one machine, even if Ottla loses."""
 
 import shutil
 import sys
