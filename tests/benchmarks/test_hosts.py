@@ -22,11 +22,14 @@ with socket.socket(type=socket.SOCK_DGRAM) as sender:
         sender.sendto(bytes(int(size)), (sys.argv[1], int(sys.argv[2])))
 """
 SYNC = """
-import os, sys, time
+import ctypes, os, sys, time
+RWF_DSYNC = 2
 file, began_s = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY), time.monotonic()
-os.fsync(file), os.fdatasync(file), os.pwritev(file, [b"x"], 0, os.RWF_DSYNC)
+os.fsync(file), os.fdatasync(file)
+assert ctypes.CDLL(None).pwritev64v2(file, None, 0, ctypes.c_int64(0), RWF_DSYNC) == 0
 print(time.monotonic() - began_s)
 """
+"""It makes the call of ``os.pwritev`` itself, because conda-forge's Python has no flags for it."""
 
 
 @pytest.fixture
