@@ -32,6 +32,7 @@ calls = iter(range(1_000_000))
 
 def print(*_):
     if (number := next(calls)) == {at}:
+        os.write(1, b"ending\\n")
         {ending}
     finish(number)
 """
@@ -58,7 +59,9 @@ def run(directory, broker, source, ending, *, at):
     source = source.replace("127.0.0.1:7092", broker.grpc)
     with running(directory, "-c", source, "", "", "{}") as program:
         program.process.wait(PATIENCE_S)
-        return finished_in(program.output.read_text())
+        output = program.output.read_text()
+    assert "ending" in output.splitlines()
+    return finished_in(output)
 
 
 def send(broker, topic, count):
@@ -74,12 +77,15 @@ def test_successor_of_a_shown_member_begins_where_the_page_promises(
 ):
     source = MEMBERS[name]
     group = re.search(r'group_id="(\w+)"', source)[1]
+    topic = re.search(r'Consumer\(\s*"(\w+)"', source)[1]
     is_transactional = "transactional_id" in source  # it prints once, after its transaction
-    send(ottla_broker, ottla_broker.topic("orders"), 10)
+    reads_one = "next(" in source or "break" in source
+    at = 0 if is_transactional or reads_one else 2
+    send(ottla_broker, ottla_broker.topic(topic), 10)
 
-    finished = run(tmp_path, ottla_broker, source, ENDINGS[ending], at=0 if is_transactional else 2)
-    send(ottla_broker, "orders", 1)
-    begin = successor_begins_at(ottla_broker.grpc, "orders", group)
+    finished = run(tmp_path, ottla_broker, source, ENDINGS[ending], at=at)
+    send(ottla_broker, topic, 1)
+    begin = successor_begins_at(ottla_broker.grpc, topic, group)
 
     if is_transactional or "enable_auto_commit=False" in source:
         assert begin == 10  # it has committed before it printed
@@ -87,7 +93,6 @@ def test_successor_of_a_shown_member_begins_where_the_page_promises(
         assert begin == len(finished) == 10
     else:
         assert begin <= len(finished)
-        assert finished[:2] == [0, 1]
 
 
 @pytest.mark.parametrize("ending", ["exception", "ctrl-c"])
