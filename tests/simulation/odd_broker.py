@@ -404,6 +404,9 @@ class Cluster:
         user.do(user.create())
         user.do(user.store())
         user.do(user.prefer_odd_broker())
+        if "broker.session.timeout.ms" in odd_settings:
+            # The only voter may fence the others between two of their usual heartbeats.
+            self.invariants.demotions.allow([1, 2])
         self._restart_with(odd_settings)
         self._set_clocks(10 * MINUTE_MS)
         if NEED_CREDENTIALS.isdisjoint(odd_settings):
