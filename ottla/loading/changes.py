@@ -35,7 +35,9 @@ def rejecting_rows() -> Iterator[None]:
 
     try:
         yield
-    except (ValueError, TypeError, RecursionError) as error:
+    except RecursionError as error:
+        raise RowRejectedError("it is nested too deeply") from error
+    except (ValueError, TypeError) as error:
         raise RowRejectedError(str(error)) from error
     except psycopg.Error as error:
         if not (error.sqlstate or "").startswith(_CAUSED_BY_A_ROW):

@@ -68,7 +68,7 @@ def test_declared_types_are_used(task):
         ({"name": "nobody"}, "null value in column"),
         ({"id": 2, "n" * 64: 1}, "is not a name"),
         (b"\xff", "is not JSON"),
-        (b'{"id": 2, "a": ' + b"[" * 100_000, "recursion"),
+        (b'{"id": 2, "a": ' + b"[" * 100_000, "it is nested too deeply"),
     ],
     ids=["NUL", "type", "no key", "long name", "binary", "deep"],
 )
