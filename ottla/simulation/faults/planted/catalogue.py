@@ -392,8 +392,9 @@ PLANTED_FAULTS: Final[Mapping[str, PlantedFault]] = {
         profile=replace(
             _COMPACTION,
             machinery=Machinery(partition=TrustsAcknowledgements),
-            weights={"wrong files": 1, "restored backup": 1},
+            weights={"restored backup": 1},
             interval_ms=(1_500, 3_000),
+            duration_ms=(20_000, 25_000),
         ),
         found_by=frozenset({"CompactedMeansTheSame", "ReadsAreCommitted"}),
         seeds_max=40,
