@@ -24,7 +24,8 @@ _CODE: Final = re.compile(rb"\\\\|(\\u[0-9a-fA-F]{4})")
 _COLOUR_CODES: Final = re.compile(COLOUR_CODE.encode())
 _SHORT_ESCAPES: Final = dict(zip('"/\b\f\n\r\t', '"/bfnrt', strict=True))
 _LATIN_1_LETTERS: Final = range(0xC0, 0x100)
-_STEP: Final = re.compile(r"(\\*)([^\\]?)")
+_BACKSLASH: Final = r"(?:\\u005[cC]|\\)"
+_STEP: Final = re.compile(rf"({_BACKSLASH}*)([^\\]?)")
 """A character, with the backslashes before it."""
 
 
@@ -63,9 +64,9 @@ def _pattern(text: str, *, ignore_case: bool, with_codes: bool) -> bytes:
     parts = []
     for backslashes, letter in _STEP.findall(text):
         part = _letter(letter, ignore_case=ignore_case, with_codes=with_codes) if letter else b""
-        if count := len(backslashes):
+        if count := backslashes.count("\\"):
             # The group is atomic, because the ways to read backslashes multiply.
-            part = rb"(?>(?:\\u005[cC]|\\){%d,%d}%b)" % (count, 2 * count, part)
+            part = rb"(?>%b{%d,%d}%b)" % (_BACKSLASH.encode(), count, 2 * count, part)
         parts.append(part)
     return b"".join(parts)
 

@@ -54,7 +54,11 @@ def test_field_is_found_in_every_spelling_of_json(name, text, random):
 
 @pytest.mark.parametrize(
     ("data", "text"),
-    [("die Größe ist 3".encode("latin-1"), "Größe"), (b"\x1b[31mERROR\x1b[0m disk", "ERROR disk")],
+    [
+        ("die Größe ist 3".encode("latin-1"), "Größe"),
+        (b"\x1b[31mERROR\x1b[0m disk", "ERROR disk"),
+        (rb'["\u005c\u005cserver"]', r"\u005c\u005cserver"),
+    ],
 )
 def test_log_line_is_found_as_it_is_shown(data, text):
     assert text in excerpt(data, None).text
