@@ -36,5 +36,6 @@ sys.modules.update(dict.fromkeys(MODULES.split()))
 for module, names in ATTRIBUTES.items():
     for name in names.split():
         vars(module).pop(name, None)
+os.process_cpu_count = os.cpu_count  # as wherever sched_getaffinity is missing
 subprocess.Popen = PopenWithoutDescriptors
 del asyncio.SelectorEventLoop.add_signal_handler, asyncio.SelectorEventLoop.remove_signal_handler
