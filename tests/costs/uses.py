@@ -27,6 +27,11 @@ def new(prefix):
     return f"{prefix}-new-{next(_NUMBERS)}"
 
 
+async def delete_group(broker, group):
+    """``Admin.delete_group`` would first list all topics, to find a stream application's state."""
+    await send_all(broker.kafka, "DELETE_GROUPS", 2, [{"groups_names": group}])
+
+
 async def life_of_a_topic(broker):
     """The dot makes the controller look for a name that metrics would confuse with it."""
     name = new(f"{TOPIC}.topic")
@@ -100,14 +105,14 @@ async def life_of_offsets(broker):
     group = new(GROUP)
     await broker.admin.alter_group_offsets(group, {TopicPartition(TOPIC, 0): 0})
     await broker.admin.group_offsets(group)
-    await broker.admin.delete_group(group)
+    await delete_group(broker, group)
 
 
 async def life_of_a_member(broker, key, **values):
     member = {"group_id": new(GROUP), "member_id": "member", "rebalance_timeout_ms": 60_000}
     await send_all(broker.kafka, key, 1, [member | values])
     await send_all(broker.kafka, key, 1, [member | {"member_epoch": -1, "topic_partitions": None}])
-    await broker.admin.delete_group(member["group_id"])
+    await delete_group(broker, member["group_id"])
 
 
 async def life_of_a_consumer(broker):
@@ -127,7 +132,7 @@ async def life_of_a_classic_member(broker):
     for key in ("SYNC_GROUP", "HEARTBEAT", "OFFSET_COMMIT", "LEAVE_GROUP"):
         values = member | {"generation_id_or_member_epoch": joined.generation_id}
         await send_all(broker.kafka, key, 2, [values])
-    await broker.admin.delete_group(group["group_id"])
+    await delete_group(broker, group["group_id"])
 
 
 async def transaction(broker):
