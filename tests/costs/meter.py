@@ -4,13 +4,15 @@ Lines show a loop in Python, and bytes show a copy or a sort in C. A search in C
 nothing is not seen. All threads that start while the meter is installed count too.
 """
 
+import asyncio
 import gc
 import sys
 import threading
+import time
 import tracemalloc
 from collections import Counter
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -52,6 +54,9 @@ class Cost(NamedTuple):
 
     def __and__(self, other):
         return Cost(self.lines & other.lines, self.allocated_bytes & other.allocated_bytes)
+
+    def __sub__(self, other):
+        return Cost(self.lines - other.lines, self.allocated_bytes - other.allocated_bytes)
 
     def __or__(self, other):
         return Cost(self.lines | other.lines, self.allocated_bytes | other.allocated_bytes)
@@ -152,11 +157,17 @@ async def growing_costs(meter, uses, *, add, before_each, counts):
     """Return, by use, the functions whose cost grows when ``add`` adds things by their numbers.
 
     Timers add to some attempts, so a function's lowest cost counts, if it is above the usual ones.
+    Frequent timers add to all of them, so repetitions subtract an idle period of the same length.
     """
 
     async def attempt(use):
         await before_each()
         return await meter.cost_of(use())
+
+    async def attempt_without_timers(use):
+        began_s = time.monotonic()
+        cost = await attempt(use)
+        return cost - await attempt(partial(asyncio.sleep, time.monotonic() - began_s))
 
     usual_count, large_count = counts
     usual, found = {}, {}
@@ -169,7 +180,7 @@ async def growing_costs(meter, uses, *, add, before_each, counts):
         large = await attempt(use)
         for _ in range(REPETITIONS_MAX):
             if growth(usual[name], large, large_count - usual_count):
-                large &= await attempt(use)
+                large &= await attempt_without_timers(use)
         if grown := growth(usual[name], large, large_count - usual_count):
             found[name] = grown
     return found

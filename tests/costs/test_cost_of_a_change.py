@@ -19,6 +19,9 @@ from tests.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 
+USUAL, MANY = 10, 400
+"""Under the meter, the periodic work for 1,000 topics on three brokers takes most of a core."""
+
 _NUMBERS = itertools.count()
 
 
@@ -100,7 +103,7 @@ async def test_cost_of_a_change_does_not_grow_with_other_topics_on_three_brokers
             {"life of a topic": partial(life_of_a_replicated_topic, brokers, admin)},
             add=partial(add_topics, brokers, admin),
             before_each=partial(applied_everywhere, brokers),
-            counts=(10, 1000),
+            counts=(USUAL, MANY),
         )
 
     assert not found
