@@ -24,8 +24,7 @@ _CODE: Final = re.compile(rb"\\\\|(\\u[0-9a-fA-F]{4})")
 _COLOUR_CODES: Final = re.compile(COLOUR_CODE.encode())
 _SHORT_ESCAPES: Final = dict(zip('"/\b\f\n\r\t', '"/bfnrt', strict=True))
 _LATIN_1_LETTERS: Final = range(0xC0, 0x100)
-_BACKSLASH: Final = r"(?:\\u005[cC]|\\)"
-_STEP: Final = re.compile(rf"({_BACKSLASH}*)([^\\]?)")
+_STEP: Final = re.compile(r"(\\*)([^\\]?)")
 """A character, with the backslashes before it."""
 
 
@@ -62,11 +61,15 @@ def _is_outside_codes(search: Callable[[bytes, int], re.Match[bytes] | None], da
 
 def _pattern(text: str, *, ignore_case: bool, with_codes: bool) -> bytes:
     parts = []
-    for backslashes, letter in _STEP.findall(text):
+    for step in _STEP.finditer(text):
+        backslashes, letter = step.groups()
         part = _letter(letter, ignore_case=ignore_case, with_codes=with_codes) if letter else b""
-        if count := backslashes.count("\\"):
+        if count := len(backslashes):
+            # A list shows the code of a backslash as it is stored, so that code matches itself.
+            is_code = text.startswith(("u005c", "u005C"), step.start(2))
+            backslash = rb"\\" if is_code else rb"(?:\\u005[cC]|\\)"
             # The group is atomic, because the ways to read backslashes multiply.
-            part = rb"(?>%b{%d,%d}%b)" % (_BACKSLASH.encode(), count, 2 * count, part)
+            part = rb"(?>%b{%d,%d}%b)" % (backslash, count, 2 * count, part)
         parts.append(part)
     return b"".join(parts)
 

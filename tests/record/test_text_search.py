@@ -58,6 +58,7 @@ def test_field_is_found_in_every_spelling_of_json(name, text, random):
         ("die Größe ist 3".encode("latin-1"), "Größe"),
         (b"\x1b[31mERROR\x1b[0m disk", "ERROR disk"),
         (rb'["\u005c\u005cserver"]', r"\u005c\u005cserver"),
+        (rb'["C:\u005cusers"]', r"C:\u005cusers"),
     ],
 )
 def test_log_line_is_found_as_it_is_shown(data, text):
@@ -65,7 +66,10 @@ def test_log_line_is_found_as_it_is_shown(data, text):
     assert finder_of(text, ignore_case=False)(data)
 
 
-@pytest.mark.parametrize(("data", "text"), [("ö".encode(), "Ã"), (rb"\u0026", "<"), (b"A", "a")])
+@pytest.mark.parametrize(
+    ("data", "text"),
+    [("ö".encode(), "Ã"), (rb"\u0026", "<"), (b"A", "a"), (rb'["C:\\logs"]', r"\u005c")],
+)
 def test_other_text_is_not_found(data, text):
     assert not finder_of(text, ignore_case=False)(data)
 
