@@ -41,6 +41,7 @@ from ottla.django.results import (
     update_result,
 )
 from ottla.model.errors import MessageTooLargeError
+from ottla.model.wording import why_invalid
 from ottla.v1.share_groups_pb2 import Acknowledgement
 
 UNKNOWN_WORKER: Final = "unknown"
@@ -86,7 +87,7 @@ class _Attempt:
         except (TypeError, ValueError, RecursionError, MessageTooLargeError) as error:
             with suppress(JobEnded):
                 self._job.reject(
-                    f"the task has run, but its return value cannot be stored: {error}"
+                    f"the task has run, but its return value cannot be stored: {why_invalid(error)}"
                 )
             raise
 
@@ -103,7 +104,7 @@ def run_task(backend: BaseTaskBackend, queue_name: str, value: bytes | None, job
     try:
         record = decode(value or b"")
     except (ValueError, RecursionError) as error:
-        job.reject(f"the record is not a Django task: {error}")
+        job.reject(f"the record is not a Django task: {why_invalid(error)}")
     attempt = _Attempt(backend._results, state_of(record, queue_name), job)  # noqa: SLF001
     try:
         task = _import(attempt.state, backend.alias, job)

@@ -17,6 +17,7 @@ from ottla.http_api.messages import ITEMS_DECODED, Batch, NewHeader, NewRecord, 
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import MIB
+from ottla.model.wording import why_invalid
 from ottla.record.builder import Headers
 from ottla.record.filters import is_same_json
 
@@ -67,7 +68,7 @@ def decode_body[T: Struct](body: bytes, kind: type[T]) -> T:
         return msgspec.json.decode(body, type=kind)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise InvalidRequestError(
-            f"the body is not valid: {error}; see /v1/openapi.json for its format"
+            f"the body is not valid: {why_invalid(error)}; see /v1/openapi.json for its format"
         ) from None
 
 
@@ -80,7 +81,7 @@ def why_not_json(data: bytes) -> str | None:
             for start in range(0, len(data), MIB):  # As text, it could take four times its size.
                 decoder.decode(data[start : start + MIB])
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
-        return str(error)
+        return why_invalid(error)
     return None
 
 

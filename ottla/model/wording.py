@@ -1,4 +1,4 @@
-"""Counts and durations in messages, formatted the same way by brokers, commands and the console."""
+"""Parts of messages, worded the same way by brokers, commands and the console."""
 
 from __future__ import annotations
 
@@ -30,6 +30,14 @@ def named(names: Sequence[object]) -> str:
     """Return the first few names of a list: ``a, b, c, d, e and 2 more``."""
     shown = ", ".join(map(str, names[:_NAMED_MAX]))
     return f"{shown} and {len(names) - _NAMED_MAX:,} more" if len(names) > _NAMED_MAX else shown
+
+
+def why_invalid(error: Exception) -> str:
+    """Return why a value could not be parsed or encoded.
+
+    Python reports deep nesting as a stack overflow, which reads like a crash.
+    """
+    return "it is nested too deeply" if isinstance(error, RecursionError) else str(error)
 
 
 def duration(duration_ms: float) -> str:

@@ -13,6 +13,7 @@ from typing import Final
 import httpx
 
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
+from ottla.model.wording import why_invalid
 from ottla.streams.retrying_sink import OnRefused, Record, RetryingSink, SinkUnavailableError
 
 _COMES_BACK: Final = {
@@ -67,7 +68,7 @@ class WebhookSink(RetryingSink):
             )
             body = text.encode()
         except (TypeError, ValueError, RecursionError) as error:
-            return f"its value cannot be written as JSON: {error}"
+            return f"its value cannot be written as JSON: {why_invalid(error)}"
         headers = {"Idempotency-Key": record.id}
         if "Content-Type" not in self._client.headers:
             headers["Content-Type"] = "application/json"

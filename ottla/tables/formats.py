@@ -21,6 +21,7 @@ import pyarrow.compute as pc
 import pyarrow.json
 from pyarrow import types
 
+from ottla.model.wording import why_invalid
 from ottla.record.tabular import VALUE
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.tables.column_types import EXACT_FLOAT_MAX, NULL, inner_types
@@ -69,7 +70,9 @@ class Json(Format):
         try:
             value = _parse(body)
         except (ValueError, ArithmeticError, RecursionError) as error:
-            raise SchemaMismatchError(f"the value is not valid JSON ({error})") from None
+            raise SchemaMismatchError(
+                f"the value is not valid JSON ({why_invalid(error)})"
+            ) from None
         return value if isinstance(value, dict) else {VALUE: value}
 
     def rows(

@@ -205,6 +205,11 @@ def test_invalid_batch_is_rejected(records):
         list(batch_records(b'{"records": [%b]}' % records))
 
 
+def test_deep_nesting_is_named_as_the_reason():
+    with pytest.raises(InvalidRequestError, match="nested too deeply"):
+        list(batch_records(b'{"records": [{"value": ' + b"[" * 1_000_000))
+
+
 def test_decoding_a_batch_stops_at_the_limit():
     with pytest.raises(InvalidRequestError, match="records and headers"):
         next(batch_records(b'{"records": [' + b"{}," * (BATCH_ITEMS_MAX + 1) + b"never read"))

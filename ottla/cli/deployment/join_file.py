@@ -21,6 +21,7 @@ from ottla.cli.failure import CommandError
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.model.server_plan import IDS_PER_SERVER, SERVERS_MAX
+from ottla.model.wording import why_invalid
 from ottla.security.certificates import checked_authorities, checked_credential, note_in
 from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER
 
@@ -191,5 +192,5 @@ def decode[T](content: bytes, kind: type[T], *, what: str, remedy: str) -> T:
             raise ValueError("it is too large" if content else "it is empty")  # noqa: TRY301
         return msgspec.json.decode(content, type=kind)
     except (ValueError, msgspec.DecodeError, RecursionError, InvalidConfigError) as error:
-        reason = str(error).encode("unicode_escape").decode()[:300]
+        reason = why_invalid(error).encode("unicode_escape").decode()[:300]
         raise CommandError(f"{what} is not valid ({reason}); {remedy}") from None

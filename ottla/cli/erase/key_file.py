@@ -14,7 +14,7 @@ import msgspec
 from ottla.cli.failure import CommandError
 from ottla.config.text import NotTextError, decode_text
 from ottla.model.limits import MIB
-from ottla.model.wording import as_size
+from ottla.model.wording import as_size, why_invalid
 
 FILE_BYTES_MAX: Final = 64 * MIB
 """Far more than the keys of one erasure take, with other columns beside them."""
@@ -89,4 +89,4 @@ def _items(text: str, name: str) -> Iterator[tuple[str, str]]:
             is_string = written.startswith(b'"')
             yield f"item {number}", msgspec.json.decode(written) if is_string else written.decode()
     except (msgspec.DecodeError, RecursionError) as error:
-        raise CommandError(f"{name} is not a valid JSON array: {error}") from None
+        raise CommandError(f"{name} is not a valid JSON array: {why_invalid(error)}") from None

@@ -33,6 +33,7 @@ import msgspec
 
 from ottla.config.points_in_time import plausible_field_ms
 from ottla.model.ids import NO_TIMESTAMP_MS
+from ottla.model.wording import why_invalid
 from ottla.record.builder import Headers
 from ottla.record.filters import is_same_json
 
@@ -177,7 +178,7 @@ def _as_written(line: bytes, name: str) -> str:
     try:
         return bytes(msgspec.json.decode(line, type=_TEXTS)[name]).decode()
     except (msgspec.DecodeError, RecursionError) as error:
-        raise ValueError(f"is not valid JSON: {error}") from None
+        raise ValueError(f"is not valid JSON: {why_invalid(error)}") from None
 
 
 def _convert_http_value(line: bytes, document: dict[str, object]) -> None:

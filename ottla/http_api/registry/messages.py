@@ -20,6 +20,7 @@ from ottla.http.errors import HttpRequestError, status_of
 from ottla.http.request import Request
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.registry import LATEST, NUMBER_MAX, Code, RegistryError
+from ottla.model.wording import why_invalid
 from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
 from ottla.schemas.model import SCHEMA_BYTES_MAX, Reference, Schema, SchemaType
 
@@ -199,7 +200,9 @@ async def body_of[T](request: Request, kind: type[T], *, invalid: Code) -> T:
     except msgspec.ValidationError as error:
         raise RegistryError(invalid, f"the request body has the wrong fields: {error}") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise HttpRequestError(400, f"the request body is not valid JSON: {error}") from None
+        raise HttpRequestError(
+            400, f"the request body is not valid JSON: {why_invalid(error)}"
+        ) from None
 
 
 def version_in(text: str) -> int:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from ottla.model.wording import why_invalid
 from ottla.schemas import parsing
 from ottla.schemas.codec import shapes
 from ottla.schemas.codec.base import (
@@ -125,4 +126,4 @@ def json_of(value: object) -> bytes:
 
 
 def _not_json(error: Exception) -> SchemaMismatchError:
-    return SchemaMismatchError(f"the value cannot be written as JSON ({error})")
+    return SchemaMismatchError(f"the value cannot be written as JSON ({why_invalid(error)})")
