@@ -303,10 +303,11 @@ class Expressions:
             for each in arguments[place : place + 1]:
                 rules.natural(each)
             values = arguments[:place] + arguments[place + 1 :]
-            if name in ("lag", "lead") and _is_other_text(first.origin):
-                for each in values[1:]:  # the default is cast to the type of the first argument
+            if name in ("lag", "lead") and _casts_default(first.origin, values[-1].origin):
+                is_typed = type_of(first.origin) is not None
+                for each in values if is_typed else values[1:]:
                     rules.natural(each)
-                return TEXT
+                return OTHER if is_typed else merged([first.origin, TEXT])
             result = rules.choose(values)
         elif name == "nullif" and not flat([a.origin for a in arguments]).has_other:
             a, b = (Operand(copied(each.node), each.origin) for each in (first, arguments[-1]))
@@ -356,11 +357,16 @@ class Expressions:
         return [TEXT] if results == {"VARCHAR[]"} else TEXT if "VARCHAR" in results else OTHER
 
 
-def _is_other_text(origin: Origin) -> bool:
-    """Return whether a value is text that comes from no field."""
-    if not isinstance(origin, Scalar) or origin.fields or origin.has_other:
+def _casts_default(value: Origin, default: Origin) -> bool:
+    """Return whether the default of ``lag`` or ``lead`` takes another type from a text value."""
+    if not isinstance(value, Scalar) or value.has_other:
         return False
-    return bool(origin.literals or origin.has_text)
+    if not value.fields:
+        return bool(value.literals or value.has_text)
+    own, other = type_of(value), type_of(default)
+    if own is None:
+        return other is not None and not value.has_json
+    return other is not None and other.name != own.name
 
 
 def name_in(expression: Node) -> str:

@@ -101,8 +101,19 @@ def test_word_for_a_missing_number_is_null(topics, table):
     assert answer(topics, query, table) == ["375", 237]
 
 
-def test_default_of_lead_is_cast_to_text_from_its_natural_type(topics):
-    assert answer(topics, "select lead('False', 1, a) over () from T", ["True"]) == ["true"]
+@pytest.mark.parametrize(
+    ("value", "default", "expected"),
+    [("'False'", "b", "true"), ("word", "b", "true"), ("b", "n", True), ("n", "price", 10)],
+)
+def test_default_of_lead_is_cast_to_the_type_of_its_value(topics, value, default, expected):
+    table = topics.new([{"word": "fig", "b": "True", "n": "12", "price": "9.75"}])
+    query = f"select lead({value}, 1, {default}) over () from T"
+
+    assert answer(topics, query, table) == [expected]
+
+
+def test_concatenation_keeps_the_spellings(topics, table):
+    assert answer(topics, "select price || day from T where id = 1", table) == ["9.502013/05/31"]
 
 
 @pytest.mark.parametrize(
