@@ -61,9 +61,9 @@ class Functions:
         """Return a call without its closing parenthesis, so that modifiers can follow."""
         overloads = words.subject.choice(list(self._kinds[kind].values()))
         signature = words.draw.choice(overloads)
-        # Macros declare no types, and concat declares any.
+        # Macros declare no types, and concat and || declare any.
         makes_text = all(each.result in _TEXT for each in overloads) or bool(
-            re.search("json|string" if kind == "macro" else "^concat$", signature.name)
+            re.search("json|string" if kind == "macro" else r"^(concat|\|\|)$", signature.name)
         )
         common = words.column().type
         arguments = []
