@@ -5,11 +5,13 @@ import signal
 import subprocess
 import sys
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 from ottla.client.blocking import Consumer
 from tests.polling import wait_until
 
 PATIENCE_S = 30
+LINE_BUFFERED = str(Path(__file__).parent / "line_buffered")
 
 
 class Program:
@@ -28,12 +30,14 @@ class Program:
 def running(directory, *arguments, **environment):
     """Run Python in a directory. All programs of one directory append to the same output."""
     output = directory / "output"
+    environment = {**os.environ, "C_FORCE_ROOT": "1", **environment}
+    path = os.pathsep.join(filter(None, [LINE_BUFFERED, environment.get("PYTHONPATH")]))
     with (
         output.open("ab") as file,
         subprocess.Popen(
-            [sys.executable, "-u", *arguments],
+            [sys.executable, *arguments],
             cwd=directory,
-            env={**os.environ, "C_FORCE_ROOT": "1", **environment},
+            env={**environment, "PYTHONPATH": path},
             stdout=file,
             stderr=file,
             process_group=0,
