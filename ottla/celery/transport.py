@@ -37,6 +37,7 @@ from ottla.celery.publisher import DEFAULT_PORT, Publisher
 from ottla.celery.relay_process import RelayLink, RelayProcess
 from ottla.client.worker.prefetch import JOBS_MAX
 from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.wording import why_invalid
 
 _log = logging.getLogger(__name__)
 
@@ -351,7 +352,8 @@ class OttlaChannel(RoutingChannel):
             envelope["properties"]["delivery_info"]["redelivered"] = attempt > 1
             message = self.Message(envelope, channel=self)
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
-            reason = f"the record is not a kombu message: {error!r}"
+            cause = f"it has no {error}" if isinstance(error, KeyError) else why_invalid(error)
+            reason = f"the record is not a kombu message: {cause}"
             fate = "has a new dead letter" if tag > 0 else "skipped a record"
             _log.warning("queue %s %s: %s", queue, fate, reason)
             self._settle(tag, "reject", reason)

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from ottla.loading.table import Row, Table, as_json
+from ottla.model.wording import why_invalid
 
 if TYPE_CHECKING:
     from psycopg import Connection
@@ -35,10 +36,8 @@ def rejecting_rows() -> Iterator[None]:
 
     try:
         yield
-    except RecursionError as error:
-        raise RowRejectedError("it is nested too deeply") from error
-    except (ValueError, TypeError) as error:
-        raise RowRejectedError(str(error)) from error
+    except (ValueError, TypeError, RecursionError) as error:
+        raise RowRejectedError(why_invalid(error)) from error
     except psycopg.Error as error:
         if not (error.sqlstate or "").startswith(_CAUSED_BY_A_ROW):
             raise

@@ -105,6 +105,21 @@ def test_poisonous_unknown_and_foreign_tasks_become_dead_letters(site):
     assert causes[2].startswith("the record is not a kombu message")
 
 
+@pytest.mark.parametrize(
+    ("value", "cause"),
+    [(b"[" * 500_000, "it is nested too deeply"), (b"{}", "it has no 'properties'")],
+    ids=["nested", "empty"],
+)
+def test_dead_letter_says_why_a_record_is_not_a_message(site, value, cause):
+    site.create_queue()
+    with Producer(site.address) as producer:
+        producer.send(site.queue, value)
+    with site.worker():
+        ((_, reason),) = dead_letters(site.address, site.queue, 1)
+
+    assert reason == f"the record is not a kombu message: {cause}"
+
+
 @pytest.mark.skipif(not Path("/proc/self/task").exists(), reason="needs /proc")
 @pytest.mark.parametrize("pool", ["prefork", "threads"])
 def test_dead_task_has_its_exception_and_traceback(site, pool):
