@@ -112,6 +112,20 @@ def test_default_of_lead_is_cast_to_the_type_of_its_value(topics, value, default
     assert answer(topics, query, table) == [expected]
 
 
+def test_result_of_lag_with_a_default_of_another_type_is_ordered_as_a_number(topics):
+    table = topics.new([{"n": "12", "price": "0.5"}, {"n": "3", "price": "9.75"}])
+    query = "select max(x) from (select lag(n, 1, price) over (order by n) as x from T)"
+
+    assert answer(topics, query, table) == [10]
+
+
+def test_default_of_lag_is_text_beside_a_column_of_mixed_types(topics):
+    table = topics.new([{"mixed": "7", "price": "9.75"}, {"mixed": "x", "price": "10.5"}])
+    query = "select lag(mixed, 1, price) over (order by price) from T order by price"
+
+    assert answer(topics, query, table) == ["9.75"]
+
+
 def test_concatenation_keeps_the_spellings(topics, table):
     assert answer(topics, "select price || day from T where id = 1", table) == ["9.502013/05/31"]
 
