@@ -134,5 +134,5 @@ def _without_path(environment: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in environment.items() if key != "PYTHONPATH"}
 
 
-LATEST: Final = Release("0.7.0", "f0f082cba03e719f4d6fcdaab12177d5a11a382a", 7)
+LATEST: Final = Release("0.8.0", "c9e2d78ff97de9caf66f1441026ecaef0d9ff134", 8)
 """The working tree runs beside this release, and keeps its public surface."""
