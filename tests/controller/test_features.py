@@ -103,7 +103,7 @@ def test_broker_that_an_old_controller_registered_says_its_level_again() -> None
 
 
 def test_broker_that_cannot_read_the_level_is_refused_with_the_version_it_needs() -> None:
-    with pytest.raises(UnsupportedVersionError, match=r"level 8, which needs 0\.8\.0 or later"):
+    with pytest.raises(UnsupportedVersionError, match=r"level 9, which needs 0\.9\.0 or later"):
         Metadata().register(1, level=FIRST_LEVEL)
 
 

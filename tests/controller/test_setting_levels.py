@@ -7,10 +7,10 @@ import pytest
 
 from ottla.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS, TOPIC_SETTINGS
 from ottla.model.errors import InvalidConfigError
-from ottla.model.metadata_levels import LATEST_LEVEL, LEVEL_MIN, VERSIONS
+from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
 from ottla.model.replacing import replace
 
-SURFACE = Path(__file__).parents[1] / f"upgrade/surfaces/{VERSIONS[LEVEL_MIN]}.json"
+SURFACE = Path(__file__).parents[1] / f"upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
 RELEASED_OPT_IN_SETTINGS = {
     *("errors.deadletterqueue.group.enable", "schema.id.required", "deletion.protection"),
     *("restore.incomplete", "restore.replaces", "key.index", "key.ttl.ms"),
@@ -25,7 +25,7 @@ def test_every_new_setting_declares_a_metadata_level():
     released = {name.removeprefix("topic ") for name in listed} | RELEASED_OPT_IN_SETTINGS
     rows = (*TOPIC_SETTINGS.values(), *OPT_IN_SETTINGS.values())
 
-    without_a_level = {row.key for row in rows if row.metadata_level <= LEVEL_MIN}
+    without_a_level = {row.key for row in rows if row.metadata_level < LATEST_LEVEL}
 
     assert without_a_level - released == set()
 
