@@ -13,7 +13,7 @@ from ottla.model.replacing import replace
 SURFACE = Path(__file__).parents[1] / f"upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
 RELEASED_OPT_IN_SETTINGS = {
     *("errors.deadletterqueue.group.enable", "schema.id.required", "deletion.protection"),
-    *("restore.incomplete", "restore.replaces", "key.index", "key.ttl.ms"),
+    *("restore.incomplete", "restore.replaces", "key.index", "key.ttl.ms", "quoted.keys"),
     *("mirror.source", "mirror.source.id", "mirror.source.partitions", "mirror.revision"),
 }
 NEW = replace(TOPIC_SETTINGS[MAX_TOPIC_BYTES], metadata_level=LATEST_LEVEL)
