@@ -1,8 +1,8 @@
 """Builds erasures as the controller records them, and batches with several keys."""
 
+from ottla.erasing.filter import key_digests
 from ottla.model.erasures import SALT_BYTES, Erasure, PartitionReach, TopicReach
 from ottla.record.builder import BatchBuilder
-from ottla.record.erasing import key_digests
 from tests.batches import TIMESTAMP_MS
 
 

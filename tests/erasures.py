@@ -1,8 +1,8 @@
 """Builds erasures, and applies them to a :class:`tests.cluster.world.World`."""
 
 from ottla.cluster.replicas.erasure.replica_eraser import ReplicaEraser
+from ottla.erasing.filter import key_digests
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
-from ottla.record.erasing import key_digests
 from tests.cluster.compactions import CompactionsHere, compactor_of
 
 SALT = bytes(range(16))

@@ -44,12 +44,12 @@ from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Gap, PartitionBackup
 from ottla.backup.reading import LogReader, Patience, UnreadableError
+from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
-from ottla.record.erasing import Eraser
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, LastBatch
 from ottla.storage.chunks.writer import ChunkWriter, identity_of

@@ -29,13 +29,13 @@ from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import RESTORE_REPLACES, canonical_values, key_ttl_ms
+from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named
 from ottla.record.batch import RecordBatch
-from ottla.record.erasing import Eraser
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, StoredFile
 

@@ -1,7 +1,7 @@
 """Erasures: which records the cluster has been told to remove, and what still holds them.
 
 An erasure is a predicate in the metadata. Everything that stores records applies it
-(:mod:`ottla.record.erasing`), and keeps all other records at their offsets. It stays in the
+(:mod:`ottla.erasing.filter`), and keeps all other records at their offsets. It stays in the
 metadata when it is done, because an old replica may return, or a backup may be restored.
 """
 
@@ -86,7 +86,7 @@ class Erasure:
     user: str = ""
     salt: bytes = b""
     key_digests: bytes = field(default=b"", repr=False)
-    """What :func:`ottla.record.erasing.key_digests` returns; empty for records of any key."""
+    """What :func:`ottla.erasing.filter.key_digests` returns; empty for records of any key."""
     from_ms: int | None = None
     until_ms: int | None = None
     """The range of timestamps, whose end is exclusive; ``None`` leaves that side open."""

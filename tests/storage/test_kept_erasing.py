@@ -4,10 +4,10 @@ from itertools import count
 
 import pytest
 
+from ottla.erasing.filter import key_digests
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import RecordBatch
-from ottla.record.erasing import key_digests
 from ottla.record.scheduled_records import Payload, stored_value
 from ottla.simulation.machines.disk import SimulatedCrash
 from tests.batches import batch

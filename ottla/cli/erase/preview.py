@@ -21,6 +21,7 @@ from ottla.client.admin.pieces import read_pieces
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import start_offsets
 from ottla.client.admin.values import TopicDescription
+from ottla.erasing.filter import Eraser
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.erasures import Erasure, PartitionReach, TopicReach
 from ottla.model.errors import (
@@ -32,7 +33,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.topic_names import no_partition_error
 from ottla.record.batch import RecordBatch
-from ottla.record.erasing import Eraser
 from ottla.record.records import Record, iterate_records
 from ottla.runtime.bounded_map import for_each
 

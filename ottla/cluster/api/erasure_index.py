@@ -6,9 +6,9 @@ from bisect import bisect_left
 from collections.abc import Iterable, KeysView, Sequence
 from typing import NamedTuple
 
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.erasures import Erasure, PartitionReach
 from ottla.model.ids import TopicId
-from ottla.record.erasing import PartitionErasures
 from ottla.runtime.scheduler import paced
 
 PartitionKey = tuple[TopicId, int]

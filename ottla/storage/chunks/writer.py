@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
+from ottla.erasing.filter import Eraser
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
 from ottla.record.checksum import crc32c
-from ottla.record.erasing import Eraser
 from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
 from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile

@@ -16,11 +16,11 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, cast
 
+from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from ottla.record.erasing import Eraser
 from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.runtime.unreadable import read_around_bad_sectors
 from ottla.storage.compaction.key_hashes import FILE_NAME as KEY_HASHES_FILE

@@ -23,6 +23,7 @@ from ottla.config.mirroring import mirror_source, read_only_error
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
 from ottla.delivery.machine import DeadRange, DeliveryMachine
+from ottla.erasing.filter import Eraser
 from ottla.model import dead_letters
 from ottla.model.errors import (
     InvalidConfigError,
@@ -37,7 +38,6 @@ from ottla.model.limits import KIB
 from ottla.model.share_delivery import TRACEBACK_SEPARATOR, AcquiredRange
 from ottla.record.batch import split_batches
 from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.erasing import Eraser
 from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.decoding import decode_off_loop

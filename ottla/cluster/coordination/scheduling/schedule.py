@@ -31,12 +31,12 @@ from ottla.coordinator.scheduling.entries import entry_offset
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.coordinator.scheduling.requests import Sequences
 from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
+from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB, SCHEDULED_DELIVERY_TIMEOUT_MS
 from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.erasing import Eraser
 from ottla.record.records import iterate_records
 from ottla.record.scheduled_records import payload_of
 from ottla.runtime.logging import Event, Severity, emit

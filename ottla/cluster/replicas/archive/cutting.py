@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from ottla.cluster.replicas.archive.survey import Survey
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
-from ottla.record.erasing import PartitionErasures
 from ottla.runtime.files import Buffer, FileSystem
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.objects import ObjectStore

@@ -32,11 +32,11 @@ from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
 from ottla.model.wording import named
-from ottla.record.erasing import PartitionErasures
 from ottla.replication.leader import PartitionLeader
 from ottla.runtime.backoff import backoff_delay_ms
 from ottla.runtime.clock import Clock

@@ -15,6 +15,7 @@ from functools import partial
 from ottla.cluster.replicas.archive.building import Replacements, empty_chunk
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import matches
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.archive import ArchiveEntry
 from ottla.model.archive_repair import (
     FROM_REPLICA,
@@ -28,7 +29,6 @@ from ottla.model.archive_repair import (
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
 from ottla.record.batch import crc_matches
-from ottla.record.erasing import PartitionErasures
 from ottla.runtime.files import Buffer
 from ottla.runtime.scheduler import in_slices, paced
 from ottla.storage.chunks.batches import batches_in

@@ -33,10 +33,10 @@ from ottla.cluster.replicas.erasure.progress import (
     unapplied_in,
 )
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.replacing import replace
-from ottla.record.erasing import PartitionErasures
 from ottla.runtime.logging import Event, emit
 from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.io_errors import storage_error

@@ -21,13 +21,13 @@ from ottla.cluster.serving.erasures.reach import find_reach
 from ottla.cluster.serving.erasures.status import statuses_of
 from ottla.controller.erasures import reached_partition_count
 from ottla.controller.requests import RecordErasure
+from ottla.erasing.filter import key_digests
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
 from ottla.model.erasures import SALT_BYTES, Erasure, Holding
 from ottla.model.errors import InvalidRequestError, ResourceNotFoundError
 from ottla.model.image import BrokerImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
-from ottla.record.erasing import key_digests
 from ottla.runtime.clock import Clock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced

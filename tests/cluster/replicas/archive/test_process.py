@@ -9,9 +9,9 @@ import pytest
 from ottla.cluster.replicas.archive.cutting import ErasureJob
 from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
+from ottla.erasing.filter import PartitionErasures
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
-from ottla.record.erasing import PartitionErasures
 from ottla.runtime.idle_class import StarvedError
 from ottla.simulation.loop import now_ms
 from tests.batches import batch

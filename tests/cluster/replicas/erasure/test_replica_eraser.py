@@ -7,11 +7,11 @@ import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished
 from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
+from ottla.erasing.filter import key_digests
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
-from ottla.record.erasing import key_digests
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.storage.log.erasure_note import FILE_NAME

@@ -6,12 +6,12 @@ from uuid import UUID
 
 import pytest
 
+from ottla.erasing.filter import Eraser, key_digests
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.record.batch import RecordBatch, restamped, split_batches, with_header
 from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
-from ottla.record.erasing import Eraser, key_digests
 from ottla.record.records import iterate_records
 from ottla.record.rewriting import without_records
 from ottla.record.transaction_markers import MarkerRecord, marker_batch

@@ -1,0 +1,1 @@
+"""Decides which records an erasure (:mod:`ottla.model.erasures`) selects, and removes them."""
