@@ -7,7 +7,6 @@ has asked for less.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -18,15 +17,11 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.entrances import is_closed
 from ottla.controller.requests import RecordDataProtection
 from ottla.model.data_protection import DataProtection
-from ottla.model.errors import InvalidConfigError, RequestTimedOutError
+from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
-from ottla.model.metadata_levels import DATA_PROTECTION
 from ottla.runtime.logging import Event, Severity, emit
 
 PROTECTION_REMOVED: Final = Event("access.protection_removed", Severity.WARNING)
-
-_LEVEL_WAIT_MS: Final = 3_600_000
-"""The wait is repeated, because an upgrade may stay unfinished for any time."""
 
 
 async def protect_data(config: BrokerConfig, parts: BrokerParts) -> None:
@@ -40,20 +35,6 @@ async def protect_data(config: BrokerConfig, parts: BrokerParts) -> None:
                 f"protection for everyone, start with --insecure ({RESET_PROTECTION}=true)"
             )
         emit(PROTECTION_REMOVED, removed=missing)
-    if image.metadata_level >= DATA_PROTECTION:
-        await _record(config, parts)
-
-
-async def record_after_upgrade(config: BrokerConfig, parts: BrokerParts) -> None:
-    """Record the broker's protection as soon as the metadata level allows that."""
-    applied = parts.control.applied
-    while applied.image.metadata_level < DATA_PROTECTION:
-        with suppress(RequestTimedOutError):
-            await applied.wait_for(
-                lambda image: image.metadata_level >= DATA_PROTECTION,
-                timeout_ms=_LEVEL_WAIT_MS,
-                what="the end of the upgrade",
-            )
     await _record(config, parts)
 
 

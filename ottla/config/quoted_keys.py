@@ -2,7 +2,7 @@
 
 Up to 0.7.0, the Python client sent a key such as a UUID with quotes, and now it sends the text. The
 two forms are different keys, in different partitions. So the client refuses such a key for a topic
-that may have the old form: one with the mark ``quoted.keys``, or any in a cluster below the level.
+that may have the old form: one with the mark ``quoted.keys``, or any in a backup below the level.
 """
 
 from __future__ import annotations
@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ottla.config.topic_settings import MIRROR_SOURCE, QUOTED_KEYS, is_being_restored
+from ottla.model.metadata_levels import PLAIN_KEYS
 
 
 def has_plain_keys(configs: Mapping[str, str], metadata_level: int) -> bool:
     """Return whether a topic with these settings is known to have no quoted keys."""
-    return metadata_level >= QUOTED_KEYS.metadata_level and configs.get(QUOTED_KEYS.key) != "true"
+    return metadata_level >= PLAIN_KEYS and configs.get(QUOTED_KEYS.key) != "true"
 
 
 def marked(configs: Mapping[str, str]) -> dict[str, str]:
@@ -22,7 +23,7 @@ def marked(configs: Mapping[str, str]) -> dict[str, str]:
     return {**configs, QUOTED_KEYS.key: "true"}
 
 
-def of_new_topic(configs: Mapping[str, str], metadata_level: int) -> dict[str, str]:
+def of_new_topic(configs: Mapping[str, str]) -> dict[str, str]:
     """Return the settings with the mark if the records will come from a backup or a mirror.
 
     Their creator can vouch for the keys with ``quoted.keys=false``, which is not stored.
@@ -30,5 +31,4 @@ def of_new_topic(configs: Mapping[str, str], metadata_level: int) -> dict[str, s
     others = {key: value for key, value in configs.items() if key != QUOTED_KEYS.key}
     is_imported = is_being_restored(configs) or bool(configs.get(MIRROR_SOURCE.key))
     wanted = configs.get(QUOTED_KEYS.key, "true" if is_imported else "false")
-    has_mark = wanted == "true" and metadata_level >= QUOTED_KEYS.metadata_level
-    return marked(others) if has_mark else others
+    return marked(others) if wanted == "true" else others

@@ -18,7 +18,6 @@ from ottla.coordinator.interests import Interests
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
-from ottla.model.metadata_levels import LAST_TOPICS
 from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
 from ottla.wire.last_topics import LastTopicsKey, LastTopicsValue, read_last_topics_key
 
@@ -66,8 +65,7 @@ class GroupTopics:
         elif (before := self._subscribed.pop(group_id, None)) is not None:
             committed = self._offsets.topics_of(group_id, self.image)
             ids = self._ids(sorted(set(before.topics).difference(committed)))
-            if self.image.metadata_level >= LAST_TOPICS:
-                self._store(group_id, ids[:LAST_TOPICS_MAX], effects)
+            self._store(group_id, ids[:LAST_TOPICS_MAX], effects)
 
     def forget(self, group_id: str, topics: Iterable[str], effects: Effects) -> None:
         """Drop stored topics, because their offsets are being deleted."""

@@ -10,10 +10,13 @@ from google.protobuf.descriptor import Descriptor
 
 from ottla.controller import records
 from ottla.controller.controller import Controller
+from ottla.controller.features import migrate
 from ottla.controller.requests import EstablishCluster, SetFeatureLevel
 from ottla.controller.topics import TopicDefaults
+from ottla.model.data_protection import DataProtection
 from ottla.model.errors import InvalidRequestError, UnsupportedVersionError
 from ottla.model.metadata_levels import FIRST_LEVEL, LATEST_LEVEL, LEVEL_MIN, VERSIONS, WRITTEN_FROM
+from ottla.model.replacing import replace
 from ottla.v1.metadata_record_pb2 import MetadataRecord
 from tests.controller.metadata import CLUSTER_ID, Metadata
 
@@ -44,6 +47,24 @@ def test_older_cluster_is_migrated_once_by_one_entry_and_keeps_its_id() -> None:
         assert metadata.submit(EstablishCluster(cluster_id="another")) == CLUSTER_ID
 
     assert (metadata.machine.image.metadata_level, len(metadata.log)) == (LEVEL_MIN, entries + 1)
+
+
+def test_migration_records_that_data_with_users_is_protected() -> None:
+    metadata = upgraded()
+    state = metadata.machine.state
+    with_user = replace(state, image=replace(state.image, user_credentials={("ann", 1): None}))
+
+    metadata.carry_out(migrate(with_user, broker_configs={}))
+
+    assert metadata.machine.image.data_protection == DataProtection(restricts_clients=True)
+
+
+def test_migration_leaves_open_data_open() -> None:
+    metadata = upgraded()
+
+    metadata.submit(EstablishCluster(cluster_id="ignored"))
+
+    assert metadata.machine.image.data_protection is None
 
 
 def test_level_is_raised_once() -> None:
@@ -138,7 +159,7 @@ def paths(message: Descriptor, prefix: str = "") -> Iterator[str]:
 
 def test_everything_new_in_a_record_has_a_level() -> None:
     """If this fails, ottla/model/metadata_levels.py says what to do about a new record."""
-    released = set(Path(__file__).with_name("records_of_0_7_0.txt").read_text().split())
+    released = set(Path(__file__).with_name("records_of_0_8_0.txt").read_text().split())
 
     assert set(paths(MetadataRecord.DESCRIPTOR)) == released | WRITTEN_FROM.keys()
 

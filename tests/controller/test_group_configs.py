@@ -8,13 +8,11 @@ from ottla.controller.requests import (
     AlterGroupConfigs,
     ConfigChanges,
     EstablishCluster,
-    SetFeatureLevel,
 )
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.ids import MetadataOffset
-from ottla.model.metadata_levels import LATEST_LEVEL, METADATA_FEATURE
 from ottla.model.queues import COPY_RECORD, KEEP_UNFINISHED, OFFSET_RESET
 from tests.controller.metadata import Metadata
 
@@ -129,15 +127,14 @@ def test_invalid_share_setting_is_rejected(metadata, key, value):
         ("reads-another-topic", {COPY_RECORD: "true"}, None),
     ],
 )
-def test_finished_upgrade_protects_the_queues_that_have_made_no_choice(
+def test_migration_protects_the_queues_that_have_made_no_choice(
     name: str, own: dict[str, str], expected: str | None
 ) -> None:
     metadata = Metadata(of_first_version=True)
-    metadata.submit(EstablishCluster(cluster_id="ignored"))
     metadata.start(1)
     metadata.create("jobs")
     assert alter(metadata, name, **{OFFSET_RESET: "earliest"}, **own) == "NONE"
 
-    metadata.submit(SetFeatureLevel(name=METADATA_FEATURE, level=LATEST_LEVEL))
+    metadata.submit(EstablishCluster(cluster_id="ignored"))
 
     assert metadata.machine.image.group_configs[name].get(KEEP_UNFINISHED) == expected

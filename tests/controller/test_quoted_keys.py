@@ -3,12 +3,9 @@
 import pytest
 
 from ottla.config.quoted_keys import has_plain_keys
-from ottla.controller.requests import ConfigChanges, EstablishCluster, SetFeatureLevel
+from ottla.controller.requests import ConfigChanges, EstablishCluster
 from ottla.model.administration import ConfigChange
-from ottla.model.metadata_levels import METADATA_FEATURE, PLAIN_KEYS
 from tests.controller.metadata import Metadata
-
-FINISH = SetFeatureLevel(name=METADATA_FEATURE, level=PLAIN_KEYS)
 
 
 def is_plain(metadata, name):
@@ -18,28 +15,19 @@ def is_plain(metadata, name):
 @pytest.fixture
 def upgraded():
     metadata = Metadata(of_first_version=True)
-    metadata.submit(EstablishCluster(cluster_id="ignored"))
     metadata.start(1)
     metadata.create("old")
+    metadata.submit(EstablishCluster(cluster_id="ignored"))
     return metadata
 
 
-def test_no_topic_has_plain_keys_or_the_mark_before_the_upgrade_is_finished(upgraded):
-    upgraded.create("restored", configs={"restore.incomplete": "true"})
-
-    assert not is_plain(upgraded, "old")
-    assert "quoted.keys" not in upgraded.topic("restored").configs
-
-
-def test_only_topics_from_after_the_upgrade_have_plain_keys(upgraded):
-    upgraded.submit(FINISH)
+def test_only_topics_from_after_the_migration_have_plain_keys(upgraded):
     upgraded.create("new")
 
     assert [is_plain(upgraded, name) for name in ("old", "new")] == [False, True]
 
 
 def test_mark_is_removed_by_name_but_not_by_replacing_all_settings(upgraded):
-    upgraded.submit(FINISH)
 
     upgraded.alter_all(ConfigChanges(name="old", changes=(), replaces=True))
     assert not is_plain(upgraded, "old")

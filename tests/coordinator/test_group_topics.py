@@ -12,15 +12,13 @@ from ottla.coordinator.requests import (
     DescribeConsumerGroup,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.metadata_levels import LAST_TOPICS
-from ottla.model.replacing import replace
 from ottla.wire.last_topics import LAST_TOPICS_KEY_PREFIX
 from tests.coordinator.shell import DAY_MS, Member, Shell, image_of, stable, subscription
 from tests.coordinator.test_new_partitions import join_by_heartbeat
 
 
-def set_topics(shell, level=LAST_TOPICS, **ids):
-    shell.image = replace(image_of(ids), metadata_level=level)
+def set_topics(shell, **ids):
+    shell.image = image_of(ids)
     shell.perform(shell.shard.image_changed(shell.image, shell.now_ms))
 
 
@@ -129,10 +127,3 @@ def test_group_that_has_committed_needs_no_record(shell):
     visit(shell)
 
     assert (topics(shell), stored(shell)) == (["t"], [])
-
-
-def test_nothing_is_stored_while_older_brokers_may_run(shell):
-    set_topics(shell, LAST_TOPICS - 1, t=1)
-    visit(shell)
-
-    assert stored(shell) == []

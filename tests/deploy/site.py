@@ -62,7 +62,6 @@ ln -s ../sshd.service /etc/systemd/system/multi-user.target.wants/
 RELEASE = """
 /opt/ottla/bin/pip wheel -q --wheel-dir /opt/offline setuptools './clone[buckets,schemas]'
 rm /opt/offline/ottla-*
-/usr/bin/python3 -m venv --clear /opt/ottla
 /opt/ottla/bin/pip install -q '/var/release[buckets,schemas]'
 printf '[global]\\nno-index = true\\nfind-links = /opt/offline\\n' > /etc/pip.conf
 """
@@ -71,12 +70,6 @@ printf '[global]\\nno-index = true\\nfind-links = /opt/offline\\n' > /etc/pip.co
 def installation():
     """Return the commands that install Ottla on a server."""
     return pages.blocks("servers.md", "Install")[0]
-
-
-def upgrade():
-    """Return the commands that replace the latest release and its Python."""
-    (removal,) = pages.blocks("upgrading.md", "Python 3.14")
-    return removal + installation()
 
 
 def build_image(directory):

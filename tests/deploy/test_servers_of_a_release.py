@@ -13,7 +13,7 @@ from tests.deploy import pages
 from tests.deploy.administrator import BROKERS, PLAN, lines
 from tests.deploy.backup_unit import wait_for_a_backup
 from tests.deploy.bucket import KEYS
-from tests.deploy.site import build_image_of_release, upgrade
+from tests.deploy.site import build_image_of_release, installation
 from tests.upgrade.release import LATEST
 
 pytestmark = [
@@ -71,9 +71,9 @@ def test_release_runs_with_applications_and_backups(admin, bucket):
 
 
 def test_upgrade_restarts_every_broker_cleanly(admin):
-    admin.type_in(upgrade())
+    admin.type_in(installation())
     for name in admin.site.servers:
-        admin.site.type_on(name, upgrade())
+        admin.site.type_on(name, installation())
     before = admin.processes()
 
     admin.interrupt_and_repeat(

@@ -18,7 +18,6 @@ from ottla.controller.erasure_records import erasure_recorded
 from ottla.controller.schema_records import snapshot_records
 from ottla.model.erasures import Erasure
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.metadata_levels import PLAIN_KEYS
 from ottla.model.registry import Registry
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.storage.chunks.description import DescribedTopic, Description, json_line
@@ -38,7 +37,7 @@ def described_cluster(image: ClusterImage, configured: Mapping[str, str]) -> Des
         },
         cluster_settings=dict(image.broker_configs.get(None, {})),
         has_access_control=image.has_access_control,
-        has_key_marks=image.metadata_level >= PLAIN_KEYS,
+        has_key_marks=True,
         next_schema_id=image.registry.next_id,
     )
 

@@ -67,7 +67,7 @@ def check(broker_id, levels, *, term=EPOCH, ahead=0, **changes):
 
 
 def test_controller_exits_beside_an_older_broker_and_names_both_ways():
-    ways = r"level 1.* 3 \(0\.1\.0\)\..*run Ottla 0\.7\.0 .*finish-upgrade.*stop all brokers"
+    ways = r"level 1.* 3 \(0\.1\.0\)\..*run Ottla 0\.8\.0 .*finish-upgrade.*stop all brokers"
 
     with pytest.raises(UnsupportedVersionError, match=ways):
         check(CONTROLLER, {2: NEW, 3: OLD})
