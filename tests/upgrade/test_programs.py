@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.upgrade, pytest.mark.timeout(
 
 PROGRAMS = Path(__file__).with_name("programs")
 GIVEN_A_CLUSTER = ["asyncio_clients", "blocking_clients", "grpc_methods"]
-WITH_OWN_BROKERS = ["command_line", "keys", "limits", "values_and_queues"]
+WITH_OWN_BROKERS = ["command_line", "erasures_and_defaults", "keys", "limits", "values_and_queues"]
 
 
 @pytest.mark.parametrize("name", GIVEN_A_CLUSTER)
