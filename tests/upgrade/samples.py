@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from ottla.config.fill_settings import FILL_ENABLE
+from ottla.config.topic_settings import QUOTED_KEYS
 from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 from ottla.storage.directory.copy_detection import ORIGINAL_FILE
@@ -62,8 +63,8 @@ def first_local_offset(folder: Path) -> int:
 
 
 def as_saved(state: dict[str, Any], level: int) -> dict[str, Any]:
-    """Leave out the last records of a killed cluster, and the setting that a migration adds."""
-    added = {FILL_ENABLE} if level < 3 else set()
+    """Leave out the last records of a killed cluster, and the settings that a migration adds."""
+    added = {key for key, since in ((FILL_ENABLE, 3), (QUOTED_KEYS.key, 8)) if level < since}
     settings = {
         owner: {key: value for key, value in each.items() if key not in added}
         for owner, each in state["settings"].items()

@@ -99,6 +99,12 @@ def test_cluster_that_never_filled_new_brokers_does_not_begin_to(opened: Opened)
     assert of_all_brokers.get(FILL_ENABLE) == ("false" if opened.level < 3 else None)
 
 
+def test_migrated_topics_may_have_quoted_keys(opened: Opened) -> None:
+    settings = opened.after["settings"][str(ConfigResource.topic("idempotent"))]
+
+    assert settings.get("quoted.keys") == ("true" if opened.level < 8 else None)
+
+
 def test_no_file_is_taken_for_damaged(opened: Opened) -> None:
     found = [
         re.findall(
