@@ -164,6 +164,7 @@ def by_client(address: str) -> None:
         "web", bootstrap_servers=address, group_id="readers", auto_offset_reset="earliest"
     ) as consumer:
         assert [consumer.getone().value for _ in CODECS] == [c.encode() * 100 for c in CODECS]
+        consumer.commit()
     with Admin(address) as admin:
         admin.delete_topics(["web"])
         assert admin.list_topics() == ["tour"]

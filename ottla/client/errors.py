@@ -10,6 +10,7 @@ cross the wire:
     * :exc:`DeliveryTimeoutError` -- a batch was not acknowledged in time
     * :exc:`RecordsFailedError` -- records failed, and nobody has checked their handles
     * :exc:`TransactionAbortedError` -- a record's transaction was aborted before it was delivered
+    * :exc:`UncommittedRecordsError` -- a consumer's block has ended before its records' commit
     * :exc:`DeserializationError` -- the application's deserializer failed on a record
     * :exc:`NoOffsetError` -- no position, and ``auto_offset_reset="none"``
     * :exc:`LogTruncatedError` -- records that were read are not in the log any more
@@ -97,6 +98,21 @@ class TransactionAbortedError(OttlaError):
 
     name = "TRANSACTION_ABORTED"
     status = "ABORTED"
+
+
+class UncommittedRecordsError(OttlaError):
+    """A consumer's ``with`` block ended normally, but records that it returned are not committed.
+
+    The group gets them again. ``offsets`` has their offsets, by partition.
+    """
+
+    name = "UNCOMMITTED_RECORDS"
+
+    def __init__(
+        self, message: str = "", *, offsets: Mapping[TopicPartition, range] | None = None
+    ) -> None:
+        super().__init__(message)
+        self.offsets = dict(offsets or {})
 
 
 class DeserializationError(OttlaError):

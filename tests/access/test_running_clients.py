@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import pytest
 
-from ottla.client import Consumer, Producer
+from ottla.client import Producer
 from ottla.client.errors import ACCESS_REFUSALS
 from ottla.model.acls import Permission
 from ottla.model.errors import (
@@ -18,6 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from tests.access.secured_broker import GROUP, PASSWORD, USER, rule
+from tests.client.consumer.test_groups import StoppedConsumer
 from tests.polling import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -38,7 +39,7 @@ def address(broker):
 
 
 def consumer_of(broker, *topics, in_group=False, **options):
-    return Consumer(
+    return StoppedConsumer(
         *topics,
         bootstrap_servers=address(broker),
         group_id=f"{GROUP}-{next(NUMBERS)}" if in_group else None,

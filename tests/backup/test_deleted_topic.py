@@ -157,6 +157,7 @@ async def test_running_consumer_continues_at_the_restored_offset(world, source):
         await restore(world, source)
 
         assert [(await reading).value, (await consumer.getone()).value] == [b"b", b"c"]
+        consumer.rewind()
 
 
 class Interrupting:

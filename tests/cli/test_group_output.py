@@ -250,6 +250,7 @@ async def test_group_that_reads_and_never_commits_has_everything_before_it(
         assert await anext(stuck)
         (lag,), _ = await partition_rows(admin, ["stuck"])
         sums = await group_rows(admin)
+        stuck.rewind()
 
     assert (lag.committed, lag.end, lag.lag) == (None, 10, 10)
     assert sums == [("stuck", "Stable", 1, 10)]

@@ -59,6 +59,7 @@ async def test_member_that_never_committed_has_all_records_as_lag_everywhere(sit
         await anext(consumer)
 
         assert await reported_lags(site, topic) == ({4}, True)
+        consumer.rewind()
 
 
 async def test_size_emptying_and_resets_count_only_records(site):

@@ -40,6 +40,7 @@ async def test_overview_leads_with_a_group_that_is_behind_and_a_failed_connector
         findings = (await site.text("/")).partition("produced")[0]
         groups = await site.text("/groups")
         group = await site.text("/groups/late")
+        consumer.rewind()
 
     assert f"Connector {CONNECTOR} has failed" in findings
     assert "Group late is" in findings

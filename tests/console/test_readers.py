@@ -114,6 +114,7 @@ async def test_group_whose_consumer_left_without_a_commit_has_its_lag_everywhere
     options = {"group_id": topic, "enable_auto_commit": False}
     async with Consumer(topic, bootstrap_servers=site.address, **options) as consumer:
         await anext(consumer)
+        consumer.rewind()
 
     assert await lags(site, topic) == {2}
     assert "offset 0 p0-o0 Skip…" in await site.text(f"/groups/{topic}")

@@ -35,6 +35,7 @@ def successor_begins_at(address, topic, group=None):
         enable_auto_commit=False,
     ) as successor:
         taken = successor.getmany(timeout_ms=PATIENCE_S * 1000, max_records=1)
+        successor.rewind()
     assert taken, "the successor got no record"
     ((record,),) = taken.values()
     return record.offset

@@ -9,7 +9,7 @@ from textwrap import dedent, indent
 from typing import NamedTuple
 
 HEAD = """
-import asyncio, atexit, contextlib, json, os, signal, sys, threading, time
+import asyncio, atexit, contextlib, itertools, json, os, signal, sys, threading, time
 from ottla import client
 from ottla.client import blocking
 
@@ -38,6 +38,8 @@ class Ending(NamedTuple):
     """What the program catches and ignores, between its loop and its closing."""
     is_normal: bool = False
     """The program has finished all that it was given, and confirms that."""
+    is_rewound: bool = False
+    """The program gives back what it has not confirmed."""
     is_abrupt: bool = False
     """The process ends without closing."""
 
@@ -59,6 +61,7 @@ ENDINGS = {
     "break": Ending(after_record="break"),
     "return": Ending(after_record="return"),
     "commit and break": Ending(after_record="AWAIT consumer.commit(); break", is_normal=True),
+    "rewind and break": Ending(after_record="consumer.rewind(); break", is_rewound=True),
     "exception": Ending(FAIL),
     "caught exception": Ending(FAIL, caught="ConnectionError"),
     "exit in the record": Ending("sys.exit()"),
@@ -112,6 +115,13 @@ CLOSINGS = {
 """Each is combined with every reading; the following ones only with single records."""
 RARE_CLOSINGS = {
     "unsubscribe": _STARTED + "AWAIT consumer.unsubscribe()\n    AWAIT consumer.stop()",
+    "never": "AWAIT consumer.start()\nLOOP",
+    "assigned": """
+        AWAIT consumer.unsubscribe()
+        ASYNC with consumer:
+            consumer.assign([(TOPIC, 0)])
+            LOOP
+        """,
     "with in a handler": """
         try:
             raise LookupError('an earlier failure')
@@ -200,6 +210,37 @@ def consumers():
         for closing, text, reading, name, ending in _combinations(style):
             source = _consumer(style, text, READINGS[reading], ending)
             yield Program(f"{style}, {closing}, {reading}, {name}", source, ending)
+
+
+JOB = """
+consumer = MODULE.Consumer(TOPIC, bootstrap_servers=ADDRESS, group_id=TOPIC, **OPTIONS)
+
+ASYNC def main():
+    ASYNC with consumer:
+        TAKING
+            finish(record.offset)
+        CHOICE
+
+RUN
+"""
+
+_BATCH = "for record in (AWAIT consumer.getmany(timeout_ms=60_000, max_records=4))[TOPIC, 0]:"
+TAKINGS = {
+    "blocking": {"batch": _BATCH, "islice": "for record in itertools.islice(consumer, 4):"},
+    "asyncio": {"batch": _BATCH, "anext": "for record in [await anext(consumer) for _ in 'abcd']:"},
+}
+
+
+def jobs():
+    """Yield the programs that take four records and end normally, with or without a commit."""
+    endings = {
+        "commit": Ending(after_record="AWAIT consumer.commit()", is_normal=True),
+        "no commit": Ending(),
+    }
+    for style, takings in TAKINGS.items():
+        for (taking, text), (name, ending) in product(takings.items(), endings.items()):
+            source = _fill(JOB, style, TAKING=text, CHOICE=ending.after_record)
+            yield Program(f"{style}, {taking}, {name}", source, ending)
 
 
 IDLE_CONSUMER = """

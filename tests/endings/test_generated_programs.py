@@ -1,8 +1,9 @@
-"""However a program ends, no unfinished record is committed, and no successor waits for a timeout.
+"""However a program ends, no record is skipped or silently repeated, and no successor waits long.
 
 The gate runs the programs in ``QUICK``, and ``make slow`` the others.
 """
 
+import json
 from functools import partial
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from ottla.client.blocking import Worker
 from ottla.testing.sandbox import OttlaCluster
 from tests.endings import programs
-from tests.endings.judge import RECORDS, SETTINGS, fill, outcome, successor_begins_at
+from tests.endings.judge import RECORDS, SETTINGS, fill, finished_in, outcome, successor_begins_at
 from tests.polling import wait_until
 from tests.queues.programs import PATIENCE_S, running
 
@@ -53,12 +54,39 @@ def run_in_group(program, broker, directory):
 def test_successor_of_a_consumer_gets_every_unfinished_record(program, broker, tmp_path):
     finished, begin = run_in_group(program, broker, tmp_path)
 
-    if program.ending.is_abrupt:
+    ending, output = program.ending, (tmp_path / "output").read_text()
+    if ending.is_abrupt:
         assert begin <= finished
-    elif program.ending.is_normal:
+        return
+    if ending.is_normal:
         assert begin == finished
+    elif ", never," in program.name:
+        assert begin <= finished
     else:  # at the record or the batch that it had
         assert begin == (3 if ", records," in program.name else 2)
+    is_silent = "stopped with uncommitted records" not in output
+    assert is_silent == (ending.is_normal or ending.is_rewound), output
+
+
+@pytest.mark.parametrize("is_automatic", [True, False])
+@each_of(programs.jobs())
+def test_job_that_ends_normally_advances_or_fails(program, is_automatic, broker, tmp_path):
+    topic = broker.topic()
+    fill(broker.direct_grpc, topic)
+    options = json.dumps({"enable_auto_commit": is_automatic})
+
+    def run():
+        with running(tmp_path, "-c", program.source, broker.direct_grpc, topic, options) as job:
+            return job.process.wait(PATIENCE_S), job.output.read_text()
+
+    status, output = run()
+
+    if program.ending.is_normal:
+        assert (status, finished_in(output)) == (0, [0, 1, 2, 3])
+        assert finished_in(run()[1])[-4:] == [4, 5, 6, 7]
+    else:
+        assert status == 1
+        assert "UncommittedRecordsError" in output
 
 
 @each_of(programs.subscribers())

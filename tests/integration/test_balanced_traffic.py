@@ -34,6 +34,7 @@ def load(cluster):
                 producer.send(topic, os.urandom(RECORD_BYTES), partition=number % partitions)
         for _ in zip(range(sum(BUSY.values()) * RECORDS), consumer, strict=False):
             pass
+        consumer.commit()
 
 
 def traffic(admin):

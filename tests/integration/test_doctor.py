@@ -52,6 +52,7 @@ def bundle(closed, tmp_path_factory):
     ) as consumer:
         consumer.getone()
         done = doctor(closed, "--bundle", path)
+        consumer.rewind()
     assert done.returncode == 1, done.stderr
     return path
 

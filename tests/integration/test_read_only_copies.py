@@ -84,6 +84,7 @@ def test_consumer_and_keys_read_a_copy(ottla_broker, new_copy):
 
     with Consumer(name, bootstrap_servers=ottla_broker.grpc, group_id=name, **options) as consumer:
         assert [consumer.getone().offset for _ in OFFSETS] == OFFSETS
+        consumer.commit()
     with Keys(name, bootstrap_servers=ottla_broker.grpc) as keys:
         assert keys.get("key").offset == FAR
         with pytest.raises(PolicyViolationError, match=SOURCE):

@@ -38,3 +38,4 @@ async def test_commit_after_the_topic_was_recreated_is_rejected(
             else:
                 with pytest.raises(UnknownTopicIdError):
                     await consumer.commit(offsets)
+                consumer.rewind()

@@ -62,6 +62,7 @@ def test_topic_and_group_move_with_their_offsets(tmp_path):
             producer.send_and_wait("web", b"third")
         with Consumer("web", bootstrap_servers=new.grpc_address, group_id="billing") as consumer:
             read = [(each.offset, each.value) for _, each in zip(range(2), consumer, strict=False)]
+            consumer.rewind()
         assert read == [(4, b"second"), (6, b"third")]
 
 

@@ -86,6 +86,7 @@ def test_consumer_group_continues_where_the_log_was_truncated(cluster, admin):
     for group in "abcdef":
         with Consumer("events", group_id=group, bootstrap_servers=cluster.direct_grpc) as consumer:
             assert consumer.getone().value == b"first"
+            consumer.rewind()
 
 
 def test_offsets_that_a_consumer_committed_with_epochs_are_verified(cluster, admin):
@@ -106,6 +107,7 @@ def test_offsets_that_a_consumer_committed_with_epochs_are_verified(cluster, adm
         consumer.getone()
     with member() as consumer:
         assert consumer.getone().value == b"first"
+        consumer.rewind()
 
 
 def test_dead_letter_without_a_copy_is_not_resent_from_the_record_that_got_its_offset(

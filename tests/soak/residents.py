@@ -197,6 +197,7 @@ class Residents:
             async with member(ledger.topic, self._login) as consumer:
                 while ledger.received < due:
                     await receive(consumer, ledger)
+                consumer.rewind()
 
     async def _work(self) -> None:
         async def work(value: bytes, job: Job) -> None:

@@ -64,6 +64,7 @@ class Visit:
         async with member(self.name, self.login) as consumer:
             while self.ledger.missing:
                 await receive(consumer, self.ledger)
+            consumer.rewind()
 
     async def delete(self) -> None:
         with suppress(UnknownTopicOrPartitionError):

@@ -74,6 +74,7 @@ async def main() -> None:
     consumer.subscribe(topic, listener=Told())
     async with consumer:
         await read(consumer, stopping)
+        consumer.rewind()  # the records whose commit has failed
     tell("left")
 
 

@@ -79,6 +79,7 @@ class PrintedRecords(DeliveredRecords):
     def gone(self, partitions: Iterable[TopicPartition]) -> None:
         """Forget partitions that the group assigned to another member."""
         for partition in partitions:
+            self.sought((partition,))
             self._next.pop(partition, None)
             self._at_last_commit.pop(partition, None)
             self._unprinted.discard(partition)
@@ -92,6 +93,10 @@ class PrintedRecords(DeliveredRecords):
         self._at_last_commit = dict(self._next)
         behind = self._unprinted.union(each.partition for each in self._unread)
         return {partition: self._next[partition] for partition in behind}
+
+    def returned(self) -> dict[TopicPartition, range]:
+        """Return nothing: records that were not printed are given back on purpose."""
+        return {}
 
     async def settle(self, partitions: Iterable[TopicPartition]) -> None:
         """Return at once: records that are not printed yet are left to the next member."""

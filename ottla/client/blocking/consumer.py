@@ -13,6 +13,7 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, overload
 
 from ottla.client.blocking.client import BlockingClient
@@ -121,7 +122,8 @@ class Consumer(BlockingClient, Generic[Key, Value]):
         if callable(callback := options.get("on_deserialization_error")):
             options["on_deserialization_error"] = partial(_call_in_thread, callback)
         self._consumer = AsyncioConsumer(*topics, bootstrap_servers=bootstrap_servers, **options)
-        super().__init__(start=self._consumer.start, stop=self._consumer.stop)
+        super().__init__(start=self._consumer.start, stop=self._stop_consumer)
+        self._has_ended_normally = False
         self._handed = self._consumer.delivered_records = DeliveredToThread()
 
     def _after_fork(self, refusal: ClientClosedError | None) -> None:
@@ -133,6 +135,20 @@ class Consumer(BlockingClient, Generic[Key, Value]):
         """Disconnect; a member leaves its group. See :meth:`ottla.client.Consumer.stop`."""
         with self._handed.unlocked():
             super().stop()
+
+    async def _stop_consumer(self) -> None:
+        await self._consumer._stop(warns=not self._has_ended_normally)  # noqa: SLF001
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self._has_ended_normally = kind is None
+        self.stop()
+        if kind is None:
+            self._consumer._check_committed()  # noqa: SLF001
 
     # --- Reading ------------------------------------------------------------------------------
 
@@ -228,6 +244,10 @@ class Consumer(BlockingClient, Generic[Key, Value]):
         Raises as :meth:`ottla.client.Consumer.commit`.
         """
         self._call(self._consumer.commit, offsets)
+
+    def rewind(self) -> None:
+        """Give back the last record or batch; see :meth:`ottla.client.Consumer.rewind`."""
+        self._call_nowait(self._consumer.rewind)
 
     def committed(
         self, partitions: Iterable[TopicPartition] | None = None

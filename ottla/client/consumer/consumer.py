@@ -15,6 +15,7 @@ Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.cons
 from __future__ import annotations
 
 import asyncio
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
@@ -30,14 +31,13 @@ from ottla.client.consumer.partition_reader import PartitionReader
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord, OffsetAndTimestamp
 from ottla.client.consumer.session import ConsumerSession
+from ottla.client.consumer.uncommitted import Offsets, uncommitted_error, warn_of_uncommitted
 from ottla.client.errors import ClientClosedError
 from ottla.client.group_offsets import (
-    Committer,
     ConsumerGroupMetadata,
     EpochBefore,
     MetadataWithEpochs,
     OffsetAndMetadata,
-    commit_offsets,
     offsets_to_commit,
     stable_offsets,
 )
@@ -159,6 +159,8 @@ class Consumer(Generic[Key, Value]):
         self._spans = client_spans(self._settings.client_id, self._settings.group_id)
         self._session: ConsumerSession | None = None
         self._is_stopped = False
+        self._left: Offsets = {}
+        """The records that were uncommitted when the consumer stopped."""
         forks.session_owners.add(self)
         forks.expect_lasting_connection()
 
@@ -203,6 +205,7 @@ class Consumer(Generic[Key, Value]):
             await session.stop()
             raise
         self._session = session
+        self._abandoned = weakref.finalize(self, session.abandoned)
 
     async def _find_ends(self, session: ConsumerSession) -> None:
         """Wait for the positions if these are the ends; reading reports what keeps them unknown."""
@@ -221,22 +224,36 @@ class Consumer(Generic[Key, Value]):
         """Disconnect, and discard prefetched records. Does nothing if already stopped.
 
         A group member leaves its group. With ``enable_auto_commit``, it first commits the records
-        before the last record or batch. That one is left to the next member, unless you have called
-        :meth:`commit`.
+        before the last record or batch. Confirm that one with :meth:`commit`, or give it back with
+        :meth:`rewind`. Otherwise, the group gets it again, and a warning is logged. A ``with``
+        block that ends normally raises :exc:`UncommittedRecordsError` instead.
 
         Waits up to ``request_timeout_ms`` for an unreachable coordinator, and likewise for a
         rebalance listener. If the listener fails, raises :exc:`RebalanceListenerError` after the
         rest of the shutdown.
         """
+        await self._stop(warns=True)
+
+    async def _stop(self, *, warns: bool) -> None:
         session, was_stopped = self._session, self._is_stopped
         self._is_stopped = True
         if session is None or was_stopped:
             return
+        self._abandoned.detach()
+        has_failed = session.fetcher.failure is not None  # then it could not commit or rewind
         try:
             # A rebalance listener may use the consumer until its group is left.
             await session.stop()
         finally:
             self._session = None
+            left = session.uncommitted()
+            self._left = {} if has_failed else left
+            if warns or has_failed:
+                warn_of_uncommitted(self._settings.group_id, left)
+
+    def _check_committed(self) -> None:
+        if self._left:
+            raise uncommitted_error(self._settings.group_id, self._left)
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -248,7 +265,9 @@ class Consumer(Generic[Key, Value]):
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        await self.stop()
+        await self._stop(warns=kind is not None)
+        if kind is None:
+            self._check_committed()
 
     # --- Reading ------------------------------------------------------------------------------
 
@@ -349,7 +368,7 @@ class Consumer(Generic[Key, Value]):
         if session is not None and not session.fetcher.undecodable:
             record = session.fetcher.take_one()
             if record is not None:
-                if session.group is not None:
+                if self._settings.group_id is not None:
                     self.delivered_records.next(record)
                 return record
         try:
@@ -461,14 +480,29 @@ class Consumer(Generic[Key, Value]):
         self._usable()
         session = self._session
         assert session is not None
-        coordinator = session.coordinator_for("commit")
+        session.coordinator_for("commit")
         given = None if offsets is None else offsets_to_commit(offsets, self._epochs(offsets))
         if session.group is not None:
             await session.group.commit(given)
             return
         if given is None:
             given = offsets_to_commit(self.positions(), self._epochs())
-        await commit_offsets(coordinator, given, Committer())
+        assert session.standalone is not None, "the consumer has a group"
+        await session.standalone.commit(given)
+
+    def rewind(self) -> None:
+        """Give back the last record or batch, so that it is returned again.
+
+        If the consumer stops now, the group's next member gets it. With
+        ``enable_auto_commit=False``, this gives back all records since the last commit. Committed
+        records are never given back.
+
+        Raises :exc:`InvalidRequestError` if the consumer has no ``group_id``.
+        """
+        self._usable()
+        assert self._session is not None
+        self._session.coordinator_for("rewind")
+        self._session.rewind()
 
     async def committed(
         self, partitions: Iterable[TopicPartition] | None = None
@@ -524,11 +558,13 @@ class Consumer(Generic[Key, Value]):
     def assign(self, partitions: Iterable[TopicPartition]) -> None:
         """Read exactly these partitions. Those that were already assigned keep their positions.
 
+        With a ``group_id``, the others begin at the group's committed offsets.
+
         Raises:
             InvalidRequestError: the consumer is subscribed to topics, or a partition is negative.
             InvalidTopicError: a topic name is invalid.
         """
-        fetcher = self._usable()
+        self._usable()
         wanted = [TopicPartition(*partition) for partition in partitions]
         if self._topics or self._pattern:
             raise InvalidRequestError(
@@ -546,13 +582,7 @@ class Consumer(Generic[Key, Value]):
                 raise InvalidRequestError(f"{partition} does not exist; partitions begin at 0")
         self._session.allow_creation(partition.topic for partition in wanted)
         self._session.metadata.want(partition.topic for partition in wanted)
-        gone = set(fetcher.readers) - set(wanted)
-        for partition in gone:
-            fetcher.remove(partition)
-        self.delivered_records.gone(gone)
-        for partition in wanted:
-            if partition not in fetcher.readers:
-                fetcher.add(partition)
+        self._session.assign(wanted)
 
     def assignment(self) -> set[TopicPartition]:
         """Return the assigned partitions."""
@@ -575,7 +605,7 @@ class Consumer(Generic[Key, Value]):
                 "seek_to_beginning and seek_to_end)"
             )
         self._usable().seek(reader, offset, epoch)
-        self.delivered_records.drop((reader.topic_partition,))
+        self.delivered_records.sought((reader.topic_partition,))
 
     def positions(self) -> dict[TopicPartition, int]:
         """Return the next offset of every assigned partition whose position is known."""
@@ -624,7 +654,7 @@ class Consumer(Generic[Key, Value]):
             begin = committed.get(partition)
             found[partition] = None if begin is None else begin.offset
             fetcher.seek(reader, found[partition], None if begin is None else begin.leader_epoch)
-            self.delivered_records.drop((partition,))
+            self.delivered_records.sought((partition,))
         return found
 
     async def position(self, partition: TopicPartition) -> int:
@@ -761,7 +791,7 @@ class Consumer(Generic[Key, Value]):
         readers = [self._reader(partition) for partition in partitions or fetcher.readers]
         for reader in readers:
             fetcher.seek(reader, None, begin=begin)
-        self.delivered_records.drop(reader.topic_partition for reader in readers)
+        self.delivered_records.sought(reader.topic_partition for reader in readers)
         await self._wait_for_positions(readers)
 
     async def _wait_for_positions(

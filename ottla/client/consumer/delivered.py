@@ -31,7 +31,10 @@ class DeliveredRecords:
     def __init__(self) -> None:
         self._handed_at_s = time.monotonic()
         self._record: ConsumerRecord | None = None
-        self._records: Mapping[TopicPartition, list[ConsumerRecord]] = {}
+        self._records: dict[TopicPartition, int] = {}
+        """The first offsets of the lists that were handed out last, which the caller may change."""
+        self._returned: dict[tuple[str, int], list[int]] = {}
+        """The first and the last offset that each partition has returned since its last seek."""
         self._has_lost = False
         self._polled = asyncio.Event()
         self._is_awaited = False
@@ -56,11 +59,13 @@ class DeliveredRecords:
         """Hand out one record."""
         self._handed_at_s = time.monotonic()
         self._record = record
+        self._note(record.topic, record.partition, record.offset, record.offset)
 
     def next(self, record: ConsumerRecord) -> None:
         """Hand out one record to an application that is done with those it has."""
         self._handed_at_s = time.monotonic()
         self._record = record
+        self._note(record.topic, record.partition, record.offset, record.offset)
         if self._records or self._has_lost:
             self._records = {}
             self._has_lost = False
@@ -70,7 +75,16 @@ class DeliveredRecords:
     def many(self, records: Mapping[TopicPartition, list[ConsumerRecord]]) -> None:
         """Hand out several."""
         self._handed_at_s = time.monotonic()
-        self._records = records
+        self._records = {partition: some[0].offset for partition, some in records.items()}
+        for partition, some in records.items():
+            self._note(*partition, some[0].offset, some[-1].offset)
+
+    def _note(self, topic: str, partition: int, first: int, last: int) -> None:
+        known = self._returned.get((topic, partition))
+        if known is None or first <= known[1]:  # or the log was truncated
+            self._returned[topic, partition] = [first, last]
+        else:
+            known[1] = last
 
     def pause(self, partitions: Iterable[TopicPartition]) -> None:
         """Hand out nothing that waits of these partitions."""
@@ -83,8 +97,23 @@ class DeliveredRecords:
         del partitions  # here, nothing waits
         return {}
 
+    def sought(self, partitions: Iterable[TopicPartition]) -> None:
+        """Forget what these partitions have returned, and what waits: they have new positions."""
+        for partition in partitions:
+            self.drop((partition,))
+            self._returned.pop(partition, None)
+
+    def rewound(self, positions: Mapping[TopicPartition, int]) -> None:
+        """The application has given back the records from these offsets on, and has no others."""
+        self.drop(positions)
+        for partition, position in positions.items():
+            if (known := self._returned.get(partition)) is not None:
+                known[1] = min(known[1], position - 1)
+        self.settled()
+
     def gone(self, partitions: Iterable[TopicPartition]) -> None:
         """Forget these partitions: they are not read any more."""
+        self.sought(partitions)
 
     def lost(self) -> None:
         """Others may process by now what the application has in hand."""
@@ -104,10 +133,17 @@ class DeliveredRecords:
 
     def unsettled(self) -> dict[TopicPartition, int]:
         """Return the offset of the first record, by partition, that may not be processed."""
-        unsettled = {partition: records[0].offset for partition, records in self._records.items()}
+        unsettled = dict(self._records)
         if self._record is not None:
             unsettled[self._record.topic_partition] = self._record.offset
         return unsettled
+
+    def returned(self) -> dict[TopicPartition, range]:
+        """Return the offsets that each partition has handed out since its last seek."""
+        return {
+            TopicPartition(*partition): range(first, last + 1)
+            for partition, (first, last) in self._returned.copy().items()
+        }
 
     def waiting(self) -> dict[TopicPartition, int]:
         """Return the offset of the first record, by partition, that waits to be handed out."""
@@ -158,6 +194,7 @@ class DeliveredToThread(DeliveredRecords):
                     self._handed_at_s = time.monotonic()
                     self._in_hand = {partition: records[0].offset}
                     record = records.popleft()
+                    self._note(*partition, record.offset, record.offset)
                     if not records:
                         del self._waiting[partition]
                     return record
@@ -192,6 +229,7 @@ class DeliveredToThread(DeliveredRecords):
         """The application is done with all it has."""
         with self._lock:
             self._in_hand = {}
+            self._has_lost = False
 
     def _take(
         self, records_max: int | None, partitions_max: int | None
@@ -206,6 +244,7 @@ class DeliveredToThread(DeliveredRecords):
             count = len(waiting) if left is None else min(left, len(waiting))
             self._in_hand[partition] = waiting[0].offset
             taken[partition] = [waiting.popleft() for _ in range(count)]
+            self._note(*partition, taken[partition][0].offset, taken[partition][-1].offset)
             left = None if left is None else left - count
             if not waiting:
                 del self._waiting[partition]
@@ -245,7 +284,7 @@ class DeliveredToThread(DeliveredRecords):
         """Forget these partitions, which are no longer read."""
         with self._lock:
             for partition in partitions:
-                self._waiting.pop(partition, None)
+                self.sought((partition,))
                 self._paused.discard(partition)
 
     def lost(self) -> None:

@@ -252,6 +252,10 @@ class GroupSession:
         """
         return self._commits.metadata()
 
+    def uncommitted(self) -> dict[TopicPartition, range]:
+        """Return the offsets that the application has received, and that are not committed."""
+        return self._commits.uncommitted()
+
     async def _commit_regularly(self) -> None:
         while True:
             await asyncio.sleep(self._settings.auto_commit_interval_ms / 1000)

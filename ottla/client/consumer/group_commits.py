@@ -17,6 +17,7 @@ from ottla.client.consumer.delivered import DeliveredRecords
 from ottla.client.consumer.fetcher import Fetcher
 from ottla.client.consumer.group_member import GroupMember
 from ottla.client.consumer.rebalance_listener import is_listening
+from ottla.client.consumer.uncommitted import after_commits
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.group_offsets import (
     Committer,
@@ -67,6 +68,8 @@ class GroupCommits:
         self._speak = speak
         self._committed: dict[TopicPartition, int] = {}
         """Of partitions that are owned, as far as it was asked or committed here."""
+        self._lost: dict[TopicPartition, range] = {}
+        """What was not committed when the member was last removed from the group."""
         self._lock = asyncio.Lock()
         self._under_way: set[asyncio.Task[None]] = set()
         self._memberships = 0
@@ -83,7 +86,13 @@ class GroupCommits:
     def lost(self) -> None:
         """The group went on without the member: what is under way must not be tried again."""
         self._memberships += 1
+        self._lost = self.uncommitted()
         self._committed.clear()
+
+    def uncommitted(self) -> dict[TopicPartition, range]:
+        """Return the offsets that the application has received, and that are not committed."""
+        lost = self._lost if self._handed.has_lost else {}
+        return lost | after_commits(self._handed.returned(), self._committed)
 
     def stopping(self) -> None:
         """Heartbeats have ended: an epoch that is behind stays behind."""

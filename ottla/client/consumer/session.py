@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Mapping
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from ottla.client.connections import Connections
 from ottla.client.consumer.delivered import DeliveredRecords
@@ -13,7 +14,9 @@ from ottla.client.consumer.group import GroupSession
 from ottla.client.consumer.group_member import Subscription
 from ottla.client.consumer.rebalance_listener import RebalanceListener, is_listening
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.consumer.standalone import StandaloneOffsets
 from ottla.client.consumer.traced_fetcher import TracedFetcher
+from ottla.client.consumer.uncommitted import Offsets, warn_of_uncommitted
 from ottla.client.consumer.undecodable import UndecodableRecords
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.errors import ClientClosedError
@@ -63,6 +66,11 @@ class ConsumerSession:
             if settings.group_id is None
             else GroupCoordinator(settings.group_id, self._connections, self.metadata, settings)
         )
+        self.standalone = self._coordinator and StandaloneOffsets(
+            self._coordinator, self.fetcher, handed
+        )
+        """Commits for the group while the consumer is not a member."""
+        self._pid = os.getpid()
 
     async def start(self, topics: tuple[str, ...]) -> None:
         """Read all of some topics."""
@@ -79,8 +87,56 @@ class ConsumerSession:
         await self.metadata.connect()
         await self._look_up(subscription.topics)
         self._run()
+        if self._settings.enable_auto_commit:
+            self.fetcher.tasks.spawn(self._commit_regularly(), name="ottla-consumer-standalone")
         if subscription != Subscription():
             await self._join(subscription, listener).start()
+
+    async def _commit_regularly(self) -> None:
+        while True:
+            await asyncio.sleep(self._settings.auto_commit_interval_ms / 1000)
+            await self._commit_as_standalone()
+
+    async def _commit_as_standalone(self) -> None:
+        is_automatic = self._settings.enable_auto_commit and not self._handed.is_transactional
+        if is_automatic and self.group is None and self.standalone is not None:
+            await self.standalone.commit_processed()
+
+    def assign(self, partitions: Sequence[TopicPartition]) -> None:
+        """Read exactly these partitions."""
+        self._remove(set(self.fetcher.readers).difference(partitions))
+        new = [each for each in dict.fromkeys(partitions) if each not in self.fetcher.readers]
+        if self.standalone is not None:
+            self.standalone.add(new, self._settings.reset_policy)
+        else:
+            for partition in new:
+                self.fetcher.add(partition)
+
+    def uncommitted(self) -> Offsets:
+        """Return the offsets that the application has received, and the group would get again.
+
+        Only its producer knows what a transaction has committed, so that is not reported.
+        """
+        commits = self.group or self.standalone
+        return {} if commits is None or self._handed.is_transactional else commits.uncommitted()
+
+    def rewind(self) -> None:
+        """Seek to the first records that the application has not confirmed."""
+        starts = unsettled = self._handed.unsettled()
+        if not self._handed.is_transactional:
+            starts = {partition: rest.start for partition, rest in self.uncommitted().items()}
+            if self._settings.enable_auto_commit:
+                in_hand = starts.keys() & unsettled.keys()
+                starts = {each: max(starts[each], unsettled[each]) for each in in_hand}
+        for partition in starts.keys() & self.fetcher.readers.keys():
+            reader, start = self.fetcher.readers[partition], starts[partition]
+            self.fetcher.seek(reader, start, reader.epochs.before(start))
+        self._handed.rewound(starts)
+
+    def abandoned(self) -> None:
+        """Warn if the process ends, or drops the consumer, with uncommitted records."""
+        if os.getpid() == self._pid:
+            warn_of_uncommitted(self._settings.group_id, self.uncommitted())
 
     async def _look_up(self, topics: tuple[str, ...]) -> None:
         """Get the partitions of the topics that exist, and watch for the others."""
@@ -145,8 +201,8 @@ class ConsumerSession:
             self.fetcher.fail(error)
             raise
         finally:
-            self.group = self.leaving = None
             self._drop_partitions(topics)
+            self.group = self.leaving = None
             self._handed.settled()  # what was unfinished is the next member's
         if self._next is not None:
             (subscription, listener), self._next = self._next, None
@@ -154,10 +210,15 @@ class ConsumerSession:
 
     def _drop_partitions(self, topics: Iterable[str]) -> None:
         partitions = list(self.fetcher.readers)
+        self._remove(set(partitions))
+        self.metadata.forget({*topics, *(each.topic for each in partitions)})
+
+    def _remove(self, partitions: set[TopicPartition]) -> None:
+        left = {each: rest for each, rest in self.uncommitted().items() if each in partitions}
+        warn_of_uncommitted(self._settings.group_id, left)
         for partition in partitions:
             self.fetcher.remove(partition)
         self._handed.gone(partitions)
-        self.metadata.forget({*topics, *(each.topic for each in partitions)})
 
     def allow_creation(self, topics: Iterable[str]) -> None:
         """Let brokers create topics that the application has just named, if the settings allow it.
@@ -209,6 +270,7 @@ class ConsumerSession:
                 await self.leaving
             if self.group is not None:
                 await self.group.stop()
+            await self._commit_as_standalone()
         finally:
             self.fetcher.fail(ClientClosedError("the consumer was stopped"))
             await self.fetcher.stop()

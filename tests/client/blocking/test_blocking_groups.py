@@ -23,8 +23,15 @@ from tests.polling import wait_until
 BOTH = {WEB_0, WEB_1}
 
 
+class StoppedConsumer(BlockingConsumer):
+    """Its block ends like ``stop``, which only logs the records that a test leaves uncommitted."""
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+
 def reader(served: ServedCluster, *topics: str, **options: object) -> BlockingConsumer:
-    return BlockingConsumer(
+    return StoppedConsumer(
         *topics,
         bootstrap_servers=served.bootstrap,
         **{  # type: ignore[arg-type]
@@ -215,10 +222,12 @@ def test_blocking_member_commits_what_it_was_done_with() -> None:
             auto_offset_reset="earliest",
         ) as consumer:
             records = [consumer.getone() for _ in range(4)]
+            consumer.rewind()
         with BlockingConsumer(
             "web", bootstrap_servers=served.bootstrap, group_id="mine"
         ) as consumer:
             again = consumer.getone()
+            consumer.rewind()
 
     assert [record.offset for record in records] == [0, 1, 2, 3]
     assert again.offset == 3
@@ -233,6 +242,7 @@ def test_blocking_member_that_fails_reads_the_record_again() -> None:
             "web", bootstrap_servers=served.bootstrap, group_id="mine"
         ) as consumer:
             assert consumer.getone().offset == 3
+            consumer.rewind()
 
 
 def test_blocking_member_commits_by_hand_where_the_application_is() -> None:

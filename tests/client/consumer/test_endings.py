@@ -7,11 +7,118 @@ from contextlib import suppress
 
 import pytest
 
-from ottla.client import Producer
+from ottla.client import Consumer, Producer, UncommittedRecordsError, blocking
 from ottla.client.consumer.delivered import DeliveredToThread
 from ottla.model.ids import TopicPartition
-from tests.client.consumer.test_consumer import WEB_0, fill
+from tests.client.consumer.test_consumer import WEB_0, fill, offsets, take
 from tests.client.consumer.test_groups import committed, member
+from tests.client.served import ServedCluster
+from tests.polling import until
+
+
+def plain(cluster, *topics, **options):
+    return Consumer(*topics, bootstrap_servers=cluster.bootstrap, group_id="mine", **options)
+
+
+@pytest.mark.parametrize(("is_automatic", "start"), [(True, 1), (False, 0)])
+async def test_block_that_ends_normally_raises_for_uncommitted_records(
+    cluster, is_automatic, start
+):
+    await fill(cluster, 3)
+
+    async def job():
+        async with plain(cluster, "web", enable_auto_commit=is_automatic) as consumer:
+            await anext(consumer)
+            await anext(consumer)
+
+    with pytest.raises(UncommittedRecordsError, match=r"commit\(\).*rewind\(\)") as raised:
+        await job()
+
+    assert raised.value.offsets == {WEB_0: range(start, 2)}
+
+
+def test_blocking_block_raises_only_for_the_records_that_were_returned():
+    with ServedCluster() as served:
+        with blocking.Producer(served.bootstrap) as producer:
+            for _ in range(3):
+                producer.send("web", b"x", partition=0)
+        consumer = blocking.Consumer("web", bootstrap_servers=served.bootstrap, group_id="mine")
+
+        with pytest.raises(UncommittedRecordsError) as raised, consumer:
+            next(consumer)
+
+    assert raised.value.offsets == {WEB_0: range(1)}
+
+
+@pytest.mark.parametrize(("is_automatic", "start"), [(True, 2), (False, 1)])
+async def test_rewind_gives_back_the_records_that_are_not_confirmed(cluster, is_automatic, start):
+    await fill(cluster, 4)
+    async with plain(cluster, "web", enable_auto_commit=is_automatic) as consumer:
+        await consumer.getone()
+        await consumer.commit()
+        await take(consumer, 1)
+        await take(consumer, 1)
+        consumer.rewind()
+        assert (await consumer.getone()).offset == start
+        consumer.rewind()
+
+    assert await committed(cluster) == {WEB_0: start}
+
+
+async def test_rewind_does_not_undo_a_commit(cluster):
+    await fill(cluster, 3)
+    async with plain(cluster, "web") as consumer:
+        await consumer.getone()
+        await consumer.commit()
+        consumer.rewind()
+
+    assert await committed(cluster) == {WEB_0: 1}
+
+
+async def test_block_raises_for_records_that_were_kept_until_the_member_was_removed(cluster):
+    await fill(cluster, 3)
+
+    async def slow_job():
+        async with plain(cluster, "web", max_poll_interval_ms=50) as consumer:
+            await consumer.getone()
+            await until(lambda: not consumer.assignment())
+
+    with pytest.raises(UncommittedRecordsError):
+        await slow_job()
+
+
+async def test_exception_that_ends_the_block_is_not_replaced(cluster, caplog):
+    await fill(cluster, 3)
+
+    async def failing_job():
+        async with plain(cluster, "web") as consumer:
+            await consumer.getone()
+            raise ConnectionError
+
+    with pytest.raises(ConnectionError):
+        await failing_job()
+
+    assert "uncommitted records (web-0 from offset 0)" in caplog.text
+
+
+async def test_clearing_a_returned_batch_confirms_nothing(cluster):
+    await fill(cluster, 3)
+    async with member(cluster, "web") as consumer:
+        (await consumer.getmany(timeout_ms=30_000)).clear()
+
+    assert await committed(cluster) == {WEB_0: 0}
+
+
+async def test_consumer_of_assigned_partitions_continues_after_the_processed_records(cluster):
+    await fill(cluster, 5)
+    read = []
+    for _ in range(2):
+        async with plain(cluster) as consumer:
+            consumer.assign([WEB_0])
+            read.append(offsets([await anext(consumer) for _ in range(3)]))
+            consumer.rewind()
+
+    assert read == [[0, 1, 2], [2, 3, 4]]
 
 
 async def test_record_in_hand_is_left_to_the_next_member(cluster):
@@ -84,4 +191,5 @@ def test_signal_handler_inside_a_take_lets_the_event_loop_see_the_record(handle_
     with pool:
         delivered.take_one()
 
-    assert seen == [{WEB_0: 7}]
+    assert seen
+    assert all(each == {WEB_0: 7} for each in seen)

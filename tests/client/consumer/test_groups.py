@@ -30,9 +30,16 @@ from tests.polling import until
 ALL = {WEB_0, WEB_1, WEB_2}
 
 
+class StoppedConsumer(Consumer):
+    """Its block ends like ``stop``, which only logs the records that a test leaves uncommitted."""
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.stop()
+
+
 def member(cluster: FakeCluster, *topics: str, **options: object) -> Consumer:
     """A member of the group ``mine`` that begins at the beginning and loses no time."""
-    return Consumer(
+    return StoppedConsumer(
         *topics,
         bootstrap_servers=cluster.bootstrap,
         **{  # type: ignore[arg-type]

@@ -12,6 +12,7 @@ from ottla.client.producer.producer import Producer
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
+from tests.client.consumer.test_groups import StoppedConsumer
 from tests.grpc_api.running_broker import RunningBroker
 from tests.polling import until
 
@@ -108,7 +109,7 @@ async def test_topic_that_is_created_again_during_a_pause_is_read_from_its_start
 async def start_reading(address, how, **options):
     group_id = "mine" if how in {"member", "subscribed"} else None
     named = ["web"] if how in {"named", "member"} else []
-    consumer = Consumer(*named, bootstrap_servers=address, group_id=group_id, **options)
+    consumer = StoppedConsumer(*named, bootstrap_servers=address, group_id=group_id, **options)
     await consumer.start()
     if how == "subscribed":
         consumer.subscribe("web")

@@ -80,6 +80,7 @@ async def consume(address):
     options = {"group_id": "readers", "auto_offset_reset": "earliest"}
     async with Consumer("web", bootstrap_servers=address, **options) as consumer:
         await consumer.getone()
+        consumer.rewind()
     return consumer
 
 

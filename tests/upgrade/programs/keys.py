@@ -81,6 +81,7 @@ def descriptions(servers, admin):
     ) as consumer:
         consumer.getone()
         assert "127.0.0.1" in admin.describe_group("g").members[0].address
+        consumer.commit()
 
 
 if __name__ == "__main__":

@@ -17,8 +17,10 @@ async def write(servers, kafka, brokers, round_):
         await _erase(servers, brokers)
     # The group remembers the topic of a member that leaves without a commit.
     options = {"group_id": "unstarted", "enable_auto_commit": False}
-    async with Consumer("unstarted", bootstrap_servers=servers, **options) as consumer:
-        await anext(consumer)
+    consumer = Consumer("unstarted", bootstrap_servers=servers, **options)
+    await consumer.start()
+    await anext(consumer)
+    await consumer.stop()
 
 
 async def _erase(servers, brokers):
