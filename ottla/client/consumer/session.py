@@ -66,8 +66,10 @@ class ConsumerSession:
             if settings.group_id is None
             else GroupCoordinator(settings.group_id, self._connections, self.metadata, settings)
         )
-        self.standalone = self._coordinator and StandaloneOffsets(
-            self._coordinator, self.fetcher, handed
+        self.standalone = (
+            None
+            if self._coordinator is None
+            else StandaloneOffsets(self._coordinator, self.fetcher, handed)
         )
         """Commits for the group while the consumer is not a member."""
         self._pid = os.getpid()
