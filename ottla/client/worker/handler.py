@@ -16,14 +16,16 @@ import asyncio
 import inspect
 import logging
 import os
+import re
 import sys
 import traceback
+from annotationlib import Format, ForwardRef
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, Final, NoReturn, get_type_hints
+from typing import Any, Final, NoReturn, Union, get_args, get_origin, get_type_hints
 
 from ottla.client.clock import monotonic_ms
 from ottla.client.consumer.rejections import REPEAT_MS
@@ -48,6 +50,7 @@ _PART_CHARACTERS_MAX: Final = 500
 """Of each frame and each message in a traceback."""
 
 _POSITIONAL: Final = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
+_JOB: Final = re.compile(r"(None \| |(\w+\.)*Optional\[)?(\w+\.)*Job(\]| \| None)?")
 _UNTRACED: Final = nullcontext()
 
 _log = logging.getLogger(__name__)
@@ -274,7 +277,7 @@ def _name(target: object) -> str:
 def _parameters(function: JobFunction) -> tuple[inspect.Parameter | None, bool]:
     """Return the parameter that gets the value, and whether the next one gets the job."""
     try:
-        signature = inspect.signature(function)
+        signature = inspect.signature(function, annotation_format=Format.FORWARDREF)
     except ValueError:  # some built-in functions have none
         return None, False
     positional = (each for each in signature.parameters.values() if each.kind in _POSITIONAL)
@@ -295,8 +298,10 @@ def _parameters(function: JobFunction) -> tuple[inspect.Parameter | None, bool]:
 
 
 def _is_job(parameter: inspect.Parameter) -> bool:
-    kinds = (Job, Job | None, "Job", "Job | None")
-    return parameter.annotation in kinds
+    """The class may be imported only for type checkers, so its name counts too."""
+    kinds = get_args(kind) if get_origin(kind := parameter.annotation) is Union else [kind]
+    names = (each.__forward_arg__ if isinstance(each, ForwardRef) else each for each in kinds)
+    return any(each is Job or (isinstance(each, str) and _JOB.fullmatch(each)) for each in names)
 
 
 def _annotation(target: Any, parameter: inspect.Parameter | None) -> object:  # noqa: ANN401
@@ -310,6 +315,6 @@ def _annotation(target: Any, parameter: inspect.Parameter | None) -> object:  # 
         return get_type_hints(holder, names, include_extras=True)["value"]
     except NameError as error:
         raise InvalidConfigError(
-            f"the annotation {parameter.annotation!r} of {_name(target)} cannot be resolved "
+            f"the annotation of {_name(target)}'s parameter {parameter.name!r} cannot be resolved "
             f"({error}); define that type at module level, or specify value_type"
         ) from None
