@@ -13,8 +13,11 @@ from ottla.config.archive_settings import ARCHIVE_EMBEDDED
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.share_settings import SHARE_ROWS, share_contradictions, share_settings
 from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import MAX_TOPIC_BYTES, effective_value
+from ottla.config.topic_settings import MAX_TOPIC_BYTES, canonical_value, effective_value
 from ottla.model.topic_names import INTERNAL_TOPICS
+from ottla.model.wording import counted
+
+MIN_INSYNC: Final = "min.insync.replicas"
 
 _ENABLE: Final = "remote.storage.enable"
 _POLICY: Final = "cleanup.policy"
@@ -114,3 +117,18 @@ def is_compacted(configs: Mapping[str, str], broker_configs: Mapping[str, str]) 
 def has_embedded_archive(broker_configs: Mapping[str, str]) -> bool:
     """Whether the archive is the one that ``ottla up`` keeps beside the data directories."""
     return broker_configs.get(ARCHIVE_EMBEDDED) == "true"
+
+
+def min_insync_problem(
+    values: Mapping[str, str | None], count: int, owner: str, unit: str = "replica"
+) -> str | None:
+    """Return why a new ``min.insync.replicas`` cannot take effect for an owner of ``count`` units.
+
+    If Kafka's tools set such a value, brokers use the lower number.
+    """
+    if (text := values.get(MIN_INSYNC)) and int(canonical_value(MIN_INSYNC, text)) > count:
+        return (
+            f"{MIN_INSYNC} cannot be {text.strip()}, because {owner} has {counted(count, unit)}; "
+            f"specify at most {count}, or add {unit}s first"
+        )
+    return None

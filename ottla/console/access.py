@@ -31,7 +31,6 @@ from ottla.model.acls import (
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
 from ottla.model.unmatchable import (
     principal_named,
-    question_problem,
     unknown_user_note,
 )
 from ottla.model.wording import counted
@@ -123,8 +122,6 @@ async def change_rule(page: Page) -> Response:
 async def _verdict(admin: Admin, asked: Mapping[str, str]) -> tuple[AccessVerdict, str | None]:
     kind, host = _chosen(TYPES, asked["type"], "type"), asked["host"] or EVERY
     operation = _chosen(WORDS, asked["operation"], "operation")
-    if problem := question_problem(kind, asked["name"], operation, host):
-        raise InvalidRequestError(problem)
     resource = Resource(kind, asked["name"])
     return await check_permission(admin, _principal(asked["user"]), operation, resource, host)
 

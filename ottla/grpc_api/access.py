@@ -9,6 +9,7 @@ from ottla.cluster.api.access import Caller
 from ottla.cluster.api.services import Services
 from ottla.controller.requests import AclResult, CredentialChange, QuotaChanges
 from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.guards import GuardedServices
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.acls import (
@@ -23,7 +24,7 @@ from ottla.model.acls import (
     Resource,
     ResourceType,
 )
-from ottla.model.errors import InvalidRequestError
+from ottla.model.errors import InvalidRequestError, OttlaError, Result
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramCredential, ScramMechanism
 from ottla.v1 import access_pb2, access_pb2_grpc, types_pb2
@@ -42,14 +43,15 @@ class AccessControlServicer(access_pb2_grpc.AccessControlServicer):
     def __init__(self, services: Services, calls: Calls) -> None:
         self._access = services.access
         self._cluster = services.cluster
-        self._administration = services.administration
+        self._guarded = GuardedServices(services)
         self._calls = calls
 
     async def CreateAcls(
         self, request: access_pb2.CreateAclsRequest, context: Context
     ) -> access_pb2.CreateAclsResponse:
         async with self._calls.call("CreateAcls", context):
-            results = await self._access.create_acls([_acl_in(acl) for acl in request.acls])
+            acls = [_acl_in(acl) for acl in request.acls]
+            results = await self._guarded.create_acls(acls, force=request.force)
             return access_pb2.CreateAclsResponse(results=_results(results))
 
     async def DeleteAcls(
@@ -99,7 +101,7 @@ class AccessControlServicer(access_pb2_grpc.AccessControlServicer):
         self, request: access_pb2.AlterUsersRequest, context: Context
     ) -> access_pb2.AlterUsersResponse:
         async with self._calls.call("AlterUsers", context):
-            results = await self._access.alter_users(
+            results = await self._guarded.alter_users(
                 [
                     CredentialChange(
                         user=change.user,
@@ -132,19 +134,14 @@ class AccessControlServicer(access_pb2_grpc.AccessControlServicer):
         async with self._calls.call("AlterQuotas", context):
             entity = value_of(QuotaEntity, request.owner)
             changes: dict[str, float | None] = {**request.set, **dict.fromkeys(request.remove)}
-            (refusal,) = await self._administration.alter_client_quotas(
-                [QuotaChanges(entity=entity, changes=changes)], validate_only=False
-            )
-            if refusal is not None:
-                raise refusal
+            wanted = QuotaChanges(entity=entity, changes=changes)
+            await self._guarded.alter_quotas(wanted, force=request.force)
             return access_pb2.AlterQuotasResponse()
 
 
-def _results(results: Iterable[AclResult]) -> list[access_pb2.AclResult]:
-    return [
-        access_pb2.AclResult(error=None if each.error is None else to_message(each.error))
-        for each in results
-    ]
+def _results(results: Iterable[Result[AclResult]]) -> list[access_pb2.AclResult]:
+    errors = (each if isinstance(each, OttlaError) else each.error for each in results)
+    return [access_pb2.AclResult(error=error and to_message(error)) for error in errors]
 
 
 def _value[N: IntEnum](kind: type[N], number: int) -> N:

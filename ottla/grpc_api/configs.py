@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, cast
 from ottla.cluster.api.admin import DescribedConfig, check_resource_count
 from ottla.cluster.api.services import Services
 from ottla.grpc_api.calls import Calls
+from ottla.grpc_api.guards import GuardedServices
 from ottla.grpc_common.errors import to_message
 from ottla.model.administration import (
     ConfigChange,
@@ -27,6 +28,7 @@ class ConfigsServicer(configs_pb2_grpc.ConfigsServicer):
 
     def __init__(self, services: Services, calls: Calls) -> None:
         self._configs = services.configs
+        self._guarded = GuardedServices(services)
         self._calls = calls
 
     async def DescribeConfigs(
@@ -49,7 +51,7 @@ class ConfigsServicer(configs_pb2_grpc.ConfigsServicer):
         self, request: configs_pb2.AlterConfigsRequest, context: Context
     ) -> configs_pb2.AlterConfigsResponse:
         async with self._calls.call("AlterConfigs", context):
-            results = await self._configs.alter_configs(
+            results = await self._guarded.alter_configs(
                 [
                     (
                         _resource(requested.resource),

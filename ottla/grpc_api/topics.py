@@ -9,6 +9,7 @@ from ottla.cluster.api.services import Services, TopicDescription
 from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.expected_topics import topic_id_in
+from ottla.grpc_api.guards import GuardedServices
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.administration import ArchiveStatus, SizeLimitStatus
@@ -72,13 +73,14 @@ class TopicsServicer(topics_pb2_grpc.TopicsServicer):
 
     def __init__(self, services: Services, calls: Calls) -> None:
         self._topics = services.topics
+        self._guarded = GuardedServices(services)
         self._calls = calls
 
     async def CreateTopics(
         self, request: topics_pb2.CreateTopicsRequest, context: Context
     ) -> topics_pb2.CreateTopicsResponse:
         async with self._calls.call("CreateTopics", context):
-            results = await self._topics.create_topics(
+            results = await self._guarded.create_topics(
                 [value_of(NewTopic, topic, assignments=()) for topic in request.topics],
                 validate_only=request.validate_only,
                 timeout_ms=request.timeout_ms,

@@ -1,7 +1,7 @@
 """Finds rules and quotas that match no request, and says what was probably meant.
 
-Names in rules and quotas are compared as text, and Kafka's protocol stores nearly any text. The
-command and the console reject what these functions find, and mark it where it is stored already.
+Names in rules and quotas are compared as text, and Kafka's protocol stores nearly any text. Over
+gRPC, brokers reject what these functions find. Lists mark it where it is stored already.
 The controller rejects networks, empty hosts and reserved user names, for every interface.
 A *problem* is the failure, the value and the remedy; ``None`` if nothing is wrong.
 
@@ -64,6 +64,13 @@ def unsupported_rule_problem(acl: Acl) -> str | None:
             f"{_USER}{meant[:100] or 'NAME'}, or {EVERY_USER} for everybody"
         )
     return operation_problem(acl.resource_type, acl.operation)
+
+
+def super_user_problem(principal: str, reason: str) -> str | None:
+    """Return why a deny rule has no effect, given the reason of a verdict on its principal."""
+    if not reason.endswith("is one of super.users"):
+        return None
+    return f"{principal} is one of super.users, to whom no rule applies; remove it there"
 
 
 def operation_problem(kind: ResourceType, operation: Operation) -> str | None:
@@ -163,6 +170,14 @@ def new_user_problem(user: str) -> str | None:
     if _OTHER_TYPE.match(user):
         return _user_problem(user, ())
     return _exact_name_problem("user", user, stars=len(user))
+
+
+def lockout_problem(user: str) -> str:
+    """Return why a user cannot remove their own password."""
+    return (
+        f"you are logged in as {user}, and would lock yourself out; log in as another "
+        "administrator to remove this user"
+    )
 
 
 def _starred(kind: str, name: str) -> str | None:

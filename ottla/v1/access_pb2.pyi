@@ -44,7 +44,7 @@ class ListQuotasResponse(_message.Message):
     def __init__(self, quotas: _Optional[_Iterable[_Union[ListQuotasResponse.Quotas, _Mapping]]] = ...) -> None: ...
 
 class AlterQuotasRequest(_message.Message):
-    __slots__ = ("owner", "set", "remove")
+    __slots__ = ("owner", "set", "remove", "force")
     class SetEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -55,20 +55,24 @@ class AlterQuotasRequest(_message.Message):
     OWNER_FIELD_NUMBER: _ClassVar[int]
     SET_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
     owner: QuotaOwner
     set: _containers.ScalarMap[str, float]
     remove: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, owner: _Optional[_Union[QuotaOwner, _Mapping]] = ..., set: _Optional[_Mapping[str, float]] = ..., remove: _Optional[_Iterable[str]] = ...) -> None: ...
+    force: bool
+    def __init__(self, owner: _Optional[_Union[QuotaOwner, _Mapping]] = ..., set: _Optional[_Mapping[str, float]] = ..., remove: _Optional[_Iterable[str]] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class AlterQuotasResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class CreateAclsRequest(_message.Message):
-    __slots__ = ("acls",)
+    __slots__ = ("acls", "force")
     ACLS_FIELD_NUMBER: _ClassVar[int]
+    FORCE_FIELD_NUMBER: _ClassVar[int]
     acls: _containers.RepeatedCompositeFieldContainer[_types_pb2.Acl]
-    def __init__(self, acls: _Optional[_Iterable[_Union[_types_pb2.Acl, _Mapping]]] = ...) -> None: ...
+    force: bool
+    def __init__(self, acls: _Optional[_Iterable[_Union[_types_pb2.Acl, _Mapping]]] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class CreateAclsResponse(_message.Message):
     __slots__ = ("results",)

@@ -32,7 +32,6 @@ from ottla.model.acls import AclFilter, Operation
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
-    InvalidRequestError,
     NotCoordinatorError,
     SecurityDisabledError,
     TopicAuthorizationError,
@@ -293,16 +292,6 @@ def test_images_of_only_the_latest_callers_are_kept():
 def access(submit):
     cluster, controller = Cluster("alter cluster"), Service(submit=submit)
     return BrokerAccessService(controller, cluster, cluster.authorizer), controller.calls
-
-
-async def test_unsupported_rule_is_rejected_and_the_others_are_stored():
-    service, calls = access(lambda request, **_: [AclResult()] * len(request.acls))
-    valid = rule_of("read topic web")
-
-    results = await service.create_acls([valid._replace(principal="Group:staff"), valid])
-
-    assert [outcome(each.error) for each in results] == [InvalidRequestError, None]
-    assert [request.acls for _, request in calls] == [(valid,)]
 
 
 async def test_rule_that_two_filters_delete_is_logged_once(events):  # noqa: F811

@@ -9,6 +9,7 @@ from functools import partial
 import grpc
 import pytest
 
+from compat.rights.messages import filled
 from ottla.client import Admin
 from ottla.client.addresses import Address
 from ottla.client.connections import Connections
@@ -20,6 +21,7 @@ from ottla.model.limits import USER_NAME_CHARACTERS_MAX
 from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.security.passwords import Passwords, credential_for
 from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse
+from ottla.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from ottla.wire.messages.metadata import MetadataRequest
 from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
@@ -79,6 +81,13 @@ async def topics_by_grpc(broker, **login):
         return list(await admin.list_topics())
 
 
+async def add_by_kafka(broker, user):
+    """Only Kafka's protocol accepts any name for a new user."""
+    secret = {"mechanism": 1, "iterations": 4096, "salt": b"s", "salted_password": bytes(32)}
+    values = {"name": user, "deletions": [], **secret}
+    await exchange(broker.admin_kafka, filled(AlterUserScramCredentialsRequest, 0, values), 0)
+
+
 def bearer(token):
     return f"n,,\x01auth=Bearer {token}\x01\x01".encode()
 
@@ -91,8 +100,10 @@ async def test_rule_for_an_odd_name_holds_for_every_way_to_log_in(broker, provid
     user = odd_text(generator, (3, 40, USER_NAME_CHARACTERS_MAX - len("User:"))[seed % 3])
     password = odd_text(generator, (1, 40, 10_000)[seed // 3 % 3])
     token = provider.token(user, groups="g" * (0, 9_000, 40_000)[seed // 3 % 3])
+    await add_by_kafka(broker, user)
     await broker.admin.set_password(user, password)
-    await broker.set_rules(rule("describe topic", principal=f"User:{user}"))
+    await broker.set_rules()
+    await broker.admin.create_acls([rule("describe topic", principal=f"User:{user}")], force=True)
     ways = {
         "PLAIN": lambda send: send(f"\0{user}\0{password}".encode()),
         "SCRAM-SHA-256": partial(scram_login, user=user, password=password),

@@ -190,6 +190,15 @@ async def test_grpc_still_rejects_an_operation_of_another_resource(broker):
         await broker.admin.create_acls([LITERAL._replace(resource_type=ResourceType.GROUP)])
 
 
+async def test_unsupported_rule_is_rejected_in_spite_of_force_and_the_others_are_stored(broker):
+    await broker.set_rules()
+
+    with pytest.raises(InvalidRequestError, match="no client has the principal"):
+        await broker.admin.create_acls([LITERAL._replace(principal="Group:a"), LITERAL], force=True)
+
+    assert await broker.admin.list_acls() == [LITERAL]
+
+
 async def test_rule_for_a_network_is_rejected_over_grpc_and_in_spite_of_force(broker):
     await broker.set_rules()
 
@@ -233,7 +242,7 @@ async def test_console_marks_a_stored_rule_and_removes_it_with_its_names_unchang
 
 @pytest.mark.parametrize("owner", ["--ip *", "--ip gateway"])
 async def test_stored_quota_is_marked_and_removable(broker, owner):
-    await broker.admin.alter_quotas(QuotaEntity(ip=owner.split()[1]), {RATE: 5})
+    await broker.admin.alter_quotas(QuotaEntity(ip=owner.split()[1]), {RATE: 5}, force=True)
 
     assert "cannot match" in (await run(broker, quota, "list")).stdout
     await run(broker, quota, f"remove {owner} {RATE}")

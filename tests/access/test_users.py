@@ -125,7 +125,8 @@ async def test_permission_test_of_the_console_takes_an_address(broker, host, ver
 
 
 async def test_deny_rule_for_a_super_user_is_rejected_and_a_stored_one_reported(broker):
-    await broker.set_rules(DENIES, DENIES._replace(principal="User:ANONYMOUS"))
+    await broker.set_rules(DENIES)
+    await broker.admin.create_acls([DENIES._replace(principal="User:ANONYMOUS")], force=True)
 
     added = await run(broker, acl, f"add ANONYMOUS read --topic {TOPIC} --deny")
 

@@ -10,7 +10,7 @@ import pytest
 from ottla.backup.errors import BackupError
 from ottla.backup.restore_deleted import restore_deleted
 from ottla.backup.restore_groups import offsets_in
-from ottla.backup.restore_topic import restore_topic
+from ottla.backup.restore_topic import complete, restore_topic
 from ottla.client import ConfigChange, ConfigResource, Consumer, TopicPartition
 from ottla.client.admin.queue_creation import own_configs
 from ottla.client.partitioners import partition_for_key
@@ -234,7 +234,10 @@ async def test_deliberately_created_topic_is_not_replaced(world, source, created
 @pytest.mark.parametrize("setting", [{"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
 async def test_setting_that_the_controller_adds_does_not_protect_a_topic(world, source, setting):
     await source.write("web", b"a")
-    await recreate(world, source, b"b", **setting)
+    # Only a restored topic may have a minimum of two replicas on one broker.
+    await recreate(world, source, restore_incomplete="true", **setting)
+    await complete(source.admin, *await source.admin.describe_topics(["web"]))
+    await source.write("web", b"b")
 
     await restore(world, source)
 

@@ -194,7 +194,7 @@ def test(
 
     kind, name = _needed(resource)
     checked = _checked(operation, kind)
-    if problem := question_problem(kind, name, checked, host):
+    if problem := question_problem(kind, name, checked, host):  # status 1 would mean "denied"
         raise click.UsageError(problem)
     work.test(connection, principal_named(principal), checked, (kind, name), host=host)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from ottla.cli.admin_call import unless_missing, with_admin
@@ -22,9 +23,9 @@ from ottla.client.admin.size_limits import percent_used, usage_of
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
 from ottla.client.admin.stakes.deletions import of_deleting_topic
 from ottla.client.admin.stakes.partitions import of_more_partitions
-from ottla.client.admin.stakes.settings import changes_of, check_min_insync, of_settings
-from ottla.client.admin.stakes.topic_risks import MIN_INSYNC
+from ottla.client.admin.stakes.settings import Values, changes_of, of_settings
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
+from ottla.config.setting_rules import MIN_INSYNC, min_insync_problem
 from ottla.config.topic_settings import MIRROR_SOURCE_ID
 from ottla.model.administration import (
     ArchiveStatus,
@@ -33,7 +34,11 @@ from ottla.model.administration import (
     ConfigResource,
     ConfigSource,
 )
-from ottla.model.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
+from ottla.model.errors import (
+    InvalidConfigError,
+    TopicAlreadyExistsError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
 
@@ -64,9 +69,6 @@ def create(
         for name in dict.fromkeys(names):
             wanted = NewTopic(name, partitions, replication_factor, configs)
             try:
-                if MIN_INSYNC in configs:
-                    (planned,) = await admin.create_topics([wanted], validate_only=True)
-                    check_min_insync(configs, planned.replication_factor, f"topic {name}")
                 created.extend(await admin.create_topics([wanted]))
             except TopicAlreadyExistsError:
                 if not if_not_exists:
@@ -193,13 +195,15 @@ def alter(
     from ottla.cli.topic import reassign  # noqa: PLC0415 -- brings the planner along
 
     resource, values = ConfigResource.topic(name), {**configs, **dict.fromkeys(deleted_configs)}
+    after_moves: dict[str, str | None] = {}
 
     async def check(admin: Admin) -> list[str]:
         stakes = []
         if partitions is not None:
             stakes += await of_more_partitions(admin, name, partitions)
+        after_moves.update(await _take_postponed(admin, name, values, replication_factor))
         if values:
-            stakes += await of_settings(admin, resource, values, replicas=replication_factor)
+            stakes += await of_settings(admin, resource, values)
         if replication_factor is not None:
             plan = await reassign.plan_replication_factor(admin, name, replication_factor)
             stakes += await reassign.stakes_of_moves(admin, name, plan.moves)
@@ -208,8 +212,7 @@ def alter(
     async def apply(admin: Admin) -> None:
         if partitions is not None:
             await admin.create_partitions({name: partitions})
-        if values:
-            await admin.alter_configs({resource: changes_of(values)})
+        await _configure(resource, values, admin)
 
     previewed = PreviewedTopics(connection, [name])
     confirm_stakes(with_admin(connection, check), f"Alter topic {name}?", yes=yes)
@@ -218,11 +221,31 @@ def alter(
         with_admin(
             connection, lambda admin: reassign.change_replication_factor(admin, name, factor)
         )
+    if after_moves:
+        previewed.change(partial(_configure, resource, after_moves))
     print(f"altered topic {name}")
     if configs.keys() & LIMITS and (
         text := with_admin(connection, lambda admin: retention_warning(admin, name))
     ):
         say(f"Warning: {text}.")
+
+
+async def _configure(resource: ConfigResource, values: Values, admin: Admin) -> None:
+    if values:
+        await admin.alter_configs({resource: changes_of(values)})
+
+
+async def _take_postponed(
+    admin: Admin, name: str, values: dict[str, str | None], factor: int | None
+) -> dict[str, str | None]:
+    """Remove and return a ``min.insync.replicas`` that needs the topic's new replicas."""
+    if factor is None:
+        return {}
+    if problem := min_insync_problem(values, factor, f"topic {name}"):
+        raise InvalidConfigError(problem)
+    (topic,) = await admin.describe_topics([name])
+    fewest = min(len(each.replicas) - len(each.removing_replicas) for each in topic.partitions)
+    return {MIN_INSYNC: values.pop(MIN_INSYNC)} if min_insync_problem(values, fewest, name) else {}
 
 
 def delete(connection: Connection, names: Sequence[str], *, if_exists: bool, yes: bool) -> None:

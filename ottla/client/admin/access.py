@@ -42,11 +42,16 @@ class AccessVerdict:
 class AccessAdmin(SessionOwner):
     """The methods of :class:`ottla.client.Admin` for ACLs, users and quotas."""
 
-    async def create_acls(self, acls: Sequence[Acl]) -> None:
-        """Create ACL rules; existing ones are left unchanged. Raises the first error."""
+    async def create_acls(self, acls: Sequence[Acl], *, force: bool = False) -> None:
+        """Create ACL rules; existing ones are left unchanged. Raises the first error.
+
+        A rule whose names look like a mistake is rejected, unless you specify ``force``.
+        """
         answer = await self._usable().call_any(
             lambda connection: connection.access.CreateAcls,
-            access_pb2.CreateAclsRequest(acls=[types_pb2.Acl(**acl._asdict()) for acl in acls]),
+            access_pb2.CreateAclsRequest(
+                acls=[types_pb2.Acl(**acl._asdict()) for acl in acls], force=force
+            ),
         )
         _raise_first(answer.results)
 
@@ -141,14 +146,17 @@ class AccessAdmin(SessionOwner):
         )
         return {value_of(QuotaEntity, each.owner): dict(each.values) for each in answer.quotas}
 
-    async def alter_quotas(self, entity: QuotaEntity, changes: Mapping[str, float | None]) -> None:
-        """Set quotas; ``None`` removes one."""
+    async def alter_quotas(
+        self, entity: QuotaEntity, changes: Mapping[str, float | None], *, force: bool = False
+    ) -> None:
+        """Set quotas; ``None`` removes one. ``force`` accepts names that look like a mistake."""
         await self._usable().call_any(
             lambda connection: connection.access.AlterQuotas,
             access_pb2.AlterQuotasRequest(
                 owner=access_pb2.QuotaOwner(**entity._asdict()),
                 set={key: value for key, value in changes.items() if value is not None},
                 remove=[key for key, value in changes.items() if value is None],
+                force=force,
             ),
         )
 

@@ -1,6 +1,6 @@
 """Adds, tests and removes rules and quotas for the commands and the console.
 
-These reject what cannot match, and say so if a user is unknown.
+These add a note if a user is unknown, and find the stored rules that cannot match.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from typing import Final
 
 from ottla.client.admin.access import AccessAdmin, AccessVerdict
 from ottla.model.acls import EVERY, Acl, Operation, Permission, Resource, ResourceType
-from ottla.model.errors import ClusterAuthorizationError, InvalidRequestError
+from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
-from ottla.model.unmatchable import quota_problem, rule_problem, unknown_user_note
+from ottla.model.unmatchable import rule_problem, super_user_problem, unknown_user_note
 from ottla.runtime.bounded_map import for_each
 
 _TESTS_AT_ONCE: Final = 8
@@ -34,20 +34,16 @@ async def rule_problems(
     """Return for each rule why it matches no request; ``users`` are those with a password."""
     problems = {acl: rule_problem(acl, users) for acl in acls}
     denying = [acl for acl in acls if acl.permission is Permission.DENY and not problems[acl]]
-    exempt = set()
+    exempt: dict[str, str | None] = {}
 
     async def examine(principal: str) -> None:
         with suppress(ClusterAuthorizationError):
             verdict = await admin.test_access(principal, Operation.ALTER, ResourceType.CLUSTER)
-            if verdict.acl is None and verdict.reason.endswith("is one of super.users"):
-                exempt.add(principal)
+            if verdict.acl is None:
+                exempt[principal] = super_user_problem(principal, verdict.reason)
 
     await for_each({acl.principal for acl in denying}, examine, at_once=_TESTS_AT_ONCE)
-    return problems | {
-        acl: f"{acl.principal} is one of super.users, to whom no rule applies; remove it there"
-        for acl in denying
-        if acl.principal in exempt
-    }
+    return problems | {acl: exempt.get(acl.principal) for acl in denying}
 
 
 async def check_permission(
@@ -61,10 +57,8 @@ async def check_permission(
 async def add_rule(admin: AccessAdmin, acl: Acl, *, force: bool = False) -> tuple[Acl, str | None]:
     """Add a rule; return it as it is stored, and a note if its user is unknown."""
     users = await known_users(admin)
-    if not force and (problem := (await rule_problems(admin, [acl], users or ()))[acl]):
-        raise InvalidRequestError(f"the rule cannot match: {problem}")
     stored = acl._replace(host=canonical_host(acl.host))
-    await admin.create_acls([stored])
+    await admin.create_acls([stored], force=force)
     return stored, _note(acl.principal.removeprefix("User:"), users)
 
 
@@ -73,9 +67,7 @@ async def set_quotas(
 ) -> str | None:
     """Set quotas; return a note if their user is unknown."""
     users = await known_users(admin)
-    if not force and (problem := quota_problem(entity, users or ())):
-        raise InvalidRequestError(f"the quota cannot match: {problem}")
-    await admin.alter_quotas(entity, values)
+    await admin.alter_quotas(entity, values, force=force)
     return _note(entity.user or "", users)
 
 

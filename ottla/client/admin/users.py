@@ -21,7 +21,7 @@ from ottla.model.errors import (
     ResourceNotFoundError,
     SecurityDisabledError,
 )
-from ottla.model.unmatchable import new_user_problem, rule_problem
+from ottla.model.unmatchable import lockout_problem, rule_problem
 from ottla.model.wording import counted
 
 _OPEN_BY_DEFAULT: Final = "allow.everyone.if.no.acl.found"
@@ -41,8 +41,6 @@ async def save_user(admin: Admin, user: str, password: str) -> str:
     if user in await admin.list_users():
         await admin.set_password(user, password)
         return f"user {user} has a new password"
-    if problem := new_user_problem(user):
-        raise InvalidRequestError(problem)
     rules = await _rules_of(admin, user)
     await admin.set_password(user, password)
     existing = f", and has the {counted(len(rules), 'existing rule')} for that name"
@@ -53,11 +51,8 @@ async def plan_removal(admin: Admin, user: str) -> Removal:
     """Return what :func:`remove_user` would do; raises if the user is unknown, or is the caller."""
     if user not in await admin.list_users():
         raise ResourceNotFoundError(f"there is no user {user!r} with a password; check the name")
-    if user == session_of(admin).settings.username:
-        raise InvalidRequestError(
-            f"you are logged in as {user}, and would lock yourself out; log in as another "
-            "administrator to remove this user"
-        )
+    if user == session_of(admin).settings.username:  # before its rules are deleted
+        raise InvalidRequestError(lockout_problem(user))
     rules = await _rules_of(admin, user)
     allowing = [each for each in rules if each.permission is Permission.ALLOW]
     removed = allowing if allowing and await _is_closed_by_default(admin) else []

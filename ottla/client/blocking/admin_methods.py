@@ -88,9 +88,11 @@ class AdminMethods(BlockingClient):
         """
         self._call(self._admin.alter_group_offsets, group_id, offsets)
 
-    def alter_quotas(self, entity: QuotaEntity, changes: Mapping[str, float | None]) -> None:
-        """Set quotas; ``None`` removes one."""
-        self._call(self._admin.alter_quotas, entity, changes)
+    def alter_quotas(
+        self, entity: QuotaEntity, changes: Mapping[str, float | None], *, force: bool = False
+    ) -> None:
+        """Set quotas; ``None`` removes one. ``force`` accepts names that look like a mistake."""
+        self._call(self._admin.alter_quotas, entity, changes, force=force)
 
     def cancel_jobs(self, name: str, ids: Iterable[str]) -> int:
         """Cancel waiting, retrying and scheduled jobs, and return how many were cancelled.
@@ -107,9 +109,12 @@ class AdminMethods(BlockingClient):
         """Return the number of scheduled records that wait for delivery to a topic."""
         return self._call(self._admin.count_scheduled, topic)
 
-    def create_acls(self, acls: Sequence[Acl]) -> None:
-        """Create ACL rules; existing ones are left unchanged. Raises the first error."""
-        self._call(self._admin.create_acls, acls)
+    def create_acls(self, acls: Sequence[Acl], *, force: bool = False) -> None:
+        """Create ACL rules; existing ones are left unchanged. Raises the first error.
+
+        A rule whose names look like a mistake is rejected, unless you specify ``force``.
+        """
+        self._call(self._admin.create_acls, acls, force=force)
 
     def create_partitions(self, totals: Mapping[str, int], *, validate_only: bool = False) -> None:
         """Raise the number of partitions of topics to new totals.

@@ -66,10 +66,8 @@ class AccessService(Protocol):
     def list_acls(self, which: AclFilter) -> list[Acl]:
         """Return the rules selected, sorted."""
 
-    async def create_acls(
-        self, acls: Sequence[Acl], *, like_kafka: bool = False
-    ) -> Sequence[AclResult]:
-        """Create rules; ``like_kafka`` accepts any type of principal, and any operation."""
+    async def create_acls(self, acls: Sequence[Acl]) -> Sequence[AclResult]:
+        """Create rules."""
 
     async def delete_acls(self, filters: Sequence[AclFilter]) -> Sequence[AclResult]:
         """Delete what each filter selects."""

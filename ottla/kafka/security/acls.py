@@ -150,7 +150,7 @@ class DeleteAclsHandler:
 
 async def _tried(access: AccessService, acls: list[Acl]) -> list[OttlaError | None]:
     try:
-        return [result.error for result in await access.create_acls(acls, like_kafka=True)]
+        return [result.error for result in await access.create_acls(acls)]
     except OttlaError as error:
         return [error] * len(acls)
 

@@ -10,7 +10,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import BROKERS_AT_ONCE, configs_of_brokers, configs_or_errors
 from ottla.client.admin.stakes import group_settings
 from ottla.client.admin.stakes.topic_records import stakes_of
-from ottla.client.admin.stakes.topic_risks import KEYS, MIN_INSYNC, Risk, Settings, risks_of
+from ottla.client.admin.stakes.topic_risks import KEYS, Risk, Settings, risks_of
 from ottla.client.admin.values import TopicDescription
 from ottla.config.resume_settings import RESUME_ROW
 from ottla.config.settings import SETTINGS
@@ -31,7 +31,7 @@ from ottla.model.errors import (
     UnsupportedVersionError,
 )
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.model.wording import counted, named
+from ottla.model.wording import named
 from ottla.runtime.bounded_map import for_each
 
 type Values = Mapping[str, str | None]
@@ -57,37 +57,19 @@ def changes_of(values: Values) -> list[ConfigChange]:
     ]
 
 
-async def of_settings(
-    admin: Admin, resource: ConfigResource, values: Values, *, replicas: int | None = None
-) -> list[str]:
-    """Validate a change, and return its stakes.
-
-    ``replicas`` is the replication factor that a topic gets together with the change. Raises the
-    errors of ``alter_configs``, and :exc:`InvalidConfigError` for a value that cannot take effect.
-    """
+async def of_settings(admin: Admin, resource: ConfigResource, values: Values) -> list[str]:
+    """Validate a change, and return its stakes. Raises the errors of ``alter_configs``."""
     await admin.alter_configs({resource: changes_of(values)}, validate_only=True)
     try:
         if resource.type is ConfigResourceType.GROUP:
             return await group_settings.of_group(admin, resource.name, values)
         if resource.type is ConfigResourceType.TOPIC:
-            return await _of_topic(admin, resource, values, replicas)
+            return await _of_topic(admin, resource, values)
         return await _of_brokers(admin, resource, values)
     except InvalidConfigError:
         raise
     except OttlaError as error:
         return [f"cannot check whether this change deletes records or ends a guarantee: {error}"]
-
-
-def check_min_insync(values: Values, count: int, owner: str, unit: str = "replica") -> None:
-    """Raise :exc:`InvalidConfigError` if ``min.insync.replicas`` exceeds what ``owner`` has.
-
-    Brokers accept such a value for the sake of Kafka's tools, and use the lower number.
-    """
-    if (text := values.get(MIN_INSYNC)) and int(canonical_value(MIN_INSYNC, text)) > count:
-        raise InvalidConfigError(
-            f"{MIN_INSYNC} cannot be {text.strip()}, because {owner} has {counted(count, unit)}; "
-            f"specify at most {count}, or add {unit}s first"
-        )
 
 
 def _replicas(topic: TopicDescription) -> int:
@@ -102,13 +84,10 @@ def _fallback(entry: ConfigEntry) -> str:
     return entry.fallback_value
 
 
-async def _of_topic(
-    admin: Admin, resource: ConfigResource, values: Values, replicas: int | None
-) -> list[str]:
+async def _of_topic(admin: Admin, resource: ConfigResource, values: Values) -> list[str]:
     if values.keys().isdisjoint(KEYS):
         return []
     (topic,) = await admin.describe_topics([resource.name])
-    check_min_insync(values, replicas or _replicas(topic), str(resource))
     entries = (await admin.describe_configs([resource], keys=KEYS))[resource]
     own = own_values(entries)
     defaults = {
@@ -131,7 +110,6 @@ async def _of_brokers(admin: Admin, resource: ConfigResource, values: Values) ->
     if values.keys().isdisjoint(_BROKER_KEYS):
         return []
     brokers = (await admin.describe_cluster()).brokers
-    check_min_insync(values, len(brokers), "the cluster", "broker")
     ids = [int(resource.name)] if resource.name else [each.broker_id for each in brokers]
     found = await _settings_of(admin, ids)
     # A broker that is down is taken to be like another one. Its topics may have no other replica.

@@ -44,7 +44,7 @@ from ottla.model.errors import InvalidRequestError, SecurityDisabledError
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
-from ottla.model.unmatchable import unsupported_rule_problem
+from ottla.model.unmatchable import question_problem
 from ottla.model.users import ScramMechanism, UserMechanism
 from ottla.record.batch import RecordBatch
 from ottla.record.builder import Headers
@@ -98,23 +98,17 @@ class BrokerAccessService:
 
     def test(self, caller: Caller, operation: Operation, resource: Resource) -> Verdict:
         authorizer = self._enforced(Operation.DESCRIBE)
+        if problem := question_problem(resource.type, resource.name, operation, caller.host):
+            raise InvalidRequestError(problem)
         return authorizer.rules.decide(*caller, operation, resource)
 
     def list_acls(self, which: AclFilter) -> list[Acl]:
         self._enforced(Operation.DESCRIBE)
         return self._metadata.image.acls.matching(which)
 
-    async def create_acls(
-        self, acls: Sequence[Acl], *, like_kafka: bool = False
-    ) -> Sequence[AclResult]:
+    async def create_acls(self, acls: Sequence[Acl]) -> Sequence[AclResult]:
         self._enforced(Operation.ALTER)
-        problems = [None if like_kafka else unsupported_rule_problem(acl) for acl in acls]
-        accepted = tuple(acl for acl, problem in zip(acls, problems, strict=True) if not problem)
-        created = iter(await self._submit(CreateAcls(acls=accepted)))
-        results = [
-            AclResult(error=InvalidRequestError(problem)) if problem else next(created)
-            for problem in problems
-        ]
+        results = await self._submit(CreateAcls(acls=tuple(acls)))
         for acl, result in zip(acls, results, strict=True):
             if result.error is None:
                 record_change(f"added the rule: {acl}")
