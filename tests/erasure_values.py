@@ -1,6 +1,6 @@
 """Builds erasures as the controller records them, and batches with several keys."""
 
-from ottla.erasing.filter import key_digests
+from ottla.erasing.digests import digests_of
 from ottla.model.erasures import SALT_BYTES, Erasure, PartitionReach, TopicReach
 from ottla.record.builder import BatchBuilder
 from tests.batches import TIMESTAMP_MS
@@ -19,7 +19,7 @@ def erasure_of(erasure_id, topic, keys=(), *, end_offset, start_offset=0, leader
     )
     reach = TopicReach(topic_id=topic.topic_id, name=topic.name, partitions=partitions)
     salt = bytes(SALT_BYTES) if keys else b""
-    digests = key_digests(keys, salt)
+    digests = digests_of(keys, salt)
     return Erasure(erasure_id=erasure_id, topics=(reach,), salt=salt, key_digests=digests, **fields)
 
 

@@ -1,7 +1,7 @@
 """Builds erasures, and applies them to a :class:`tests.cluster.world.World`."""
 
 from ottla.cluster.replicas.erasure.replica_eraser import ReplicaEraser
-from ottla.erasing.filter import key_digests
+from ottla.erasing.digests import digests_of
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from tests.cluster.compactions import CompactionsHere, compactor_of
 
@@ -32,7 +32,7 @@ async def request(world, *reaches, keys=(), **times):
         erasure_id=f"e{len(world.image.erasures)}",
         topics=reaches,
         salt=SALT if keys else b"",
-        key_digests=key_digests(keys, SALT),
+        key_digests=digests_of(keys, SALT),
         **times,
     )
     await world.publish(erasures=(*world.image.erasures, erasure))

@@ -221,6 +221,7 @@ class Capture:
             counted=cut.counts.get(partition),
             topic_id=cut.metadata.image.topics[partition.topic].topic_id,
             erasures=cut.metadata.image.erasures,
+            registry=cut.metadata.image.registry,
         )
 
     def _copier(self, wanted: Wanted, files: BackupFiles) -> PartitionCopier:

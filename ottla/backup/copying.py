@@ -44,12 +44,14 @@ from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Gap, PartitionBackup
 from ottla.backup.reading import LogReader, Patience, UnreadableError
+from ottla.erasing.decoding import ContentDecoder
 from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX
+from ottla.model.registry import Registry
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.chunk import Chunk, LastBatch
 from ottla.storage.chunks.writer import ChunkWriter, identity_of
@@ -71,6 +73,7 @@ class Wanted(Struct, frozen=True, kw_only=True):
     topic_id: TopicId
     erasures: Sequence[Erasure]
     """All of the cluster's."""
+    registry: Registry
 
 
 class Copied(NamedTuple):
@@ -165,7 +168,7 @@ class PartitionCopier:
             for each in self._wanted.erasures[first:]
             if any(reach.end_offset > from_offset for _, reach in each.reaches(*log))
         )
-        return Eraser(erasures, *log)
+        return Eraser(erasures, *log, ContentDecoder(self._wanted.registry))
 
     # --- Reusing ---
 

@@ -29,6 +29,7 @@ from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import RESTORE_REPLACES, canonical_values, key_ttl_ms
+from ottla.erasing.decoding import ContentDecoder
 from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
@@ -101,7 +102,9 @@ class Selection:
         topic, number = self._owners[chunk.file]
         later = self.metadata.image.erasures[topic.partitions[number].erasures_applied :]
         erasures = (*later, *for_namesakes(later, topic, self.manifest.time_ms))
-        return Eraser(erasures, TopicId(topic.topic_id), number)
+        return Eraser(
+            erasures, TopicId(topic.topic_id), number, ContentDecoder(self.metadata.image.registry)
+        )
 
     def _lacks(self) -> list[str]:
         has_transactions = any(c.has_transactions for each in self.topics for c in each.chunks())

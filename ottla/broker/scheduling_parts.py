@@ -73,7 +73,7 @@ def wire_scheduler(
         forwarder=forwarder,
         target_of=Targets(control.metadata, settings_of).of,
         random_bytes=partial(control.surroundings.random.randbytes, 16),
-        erasures=lambda: control.metadata.image.erasures,
+        erasures=control.metadata.erasures,
     )
     created = CoordinatorTopic(topics, control.metadata, topic)
     return Scheduler(control.metadata, replicas, created, context)

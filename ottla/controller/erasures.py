@@ -17,12 +17,15 @@ from ottla.controller.requests import RecordErasure
 from ottla.controller.state import MetadataState
 from ottla.controller.topic_rules import ElectionRules
 from ottla.model import dead_letters
+from ottla.model.derived_topics import is_derived
+from ottla.model.erasure_requests import check_erasure_level
 from ottla.model.erasures import (
     DIGEST_BYTES,
     ERASURE_BYTES_MAX,
     ERASURES_MAX,
     PARTITIONS_PER_ERASURE_MAX,
     REACH_AGE_MAX_MS,
+    REPEATS_MAX,
     SALT_BYTES,
     Erasure,
     ReachKind,
@@ -36,7 +39,6 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.metadata_levels import ERASURES, VERSIONS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import (
     INTERNAL_TOPICS,
@@ -51,7 +53,7 @@ def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[Topi
 
     Raises an :exc:`OttlaError` if records cannot be erased from one of the named topics.
     """
-    _check_level(image)
+    check_erasure_level(image.metadata_level)
     named = [_erasable(image, name, ReachKind.NAMED) for name in dict.fromkeys(names)]
     reached = [(topic, ReachKind.NAMED) for topic in named]
     for name, topic in sorted(image.topics.items()):
@@ -59,7 +61,19 @@ def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[Topi
             reached.append((topic, ReachKind.SCHEDULED))
         elif name.startswith(dead_letters.TOPIC_PREFIX) or allows_dead_letters(topic.configs):
             reached.append((topic, ReachKind.DEAD_LETTERS))
+        if is_derived(name, topic.configs):
+            reached.append((topic, ReachKind.DERIVED))
     return reached
+
+
+def derived_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
+    """Return the topics in which an erasure is to be repeated; raises an :exc:`OttlaError`."""
+    topics = [_erasable(image, name, ReachKind.DERIVED) for name in dict.fromkeys(names)]
+    if not topics or not all(is_derived(each.name, each.configs) for each in topics):
+        raise InvalidRequestError(
+            "an erasure can only be repeated in topics that Ottla derives; specify at least one"
+        )
+    return [(topic, ReachKind.DERIVED) for topic in topics]
 
 
 def reached_partition_count(image: ClusterImage, names: Sequence[str]) -> int:
@@ -72,7 +86,7 @@ def record_erasure(
 ) -> Decision[None]:
     """Decide to add an erasure. Repeating a request changes nothing."""
     image, erasure = state.image, request.erasure
-    _check_level(image)
+    check_erasure_level(image.metadata_level)
     _check_keys(erasure)
     known = next((each for each in image.erasures if each.erasure_id == erasure.erasure_id), None)
     if known is not None:
@@ -81,7 +95,12 @@ def record_erasure(
                 f"another erasure has the id {erasure.erasure_id!r}; choose a new id"
             )
         return decided(state, None)
-    topics = tuple(_checked(image, topic, rules) for topic in erasure.topics)
+    if erasure.parent_id:
+        _check_repeats(image, erasure.parent_id)
+    topics = tuple(
+        topic if topic.kind is ReachKind.SOURCE else _checked(image, topic, rules)
+        for topic in erasure.topics
+    )
     _check_current(image, request, wall_ms)
     erasure = replace(erasure, topics=topics, requested_at_ms=wall_ms)
     step = (erasure_recorded(erasure),)
@@ -102,11 +121,13 @@ def record_erasure(
 
 def _check_current(image: ClusterImage, request: RecordErasure, wall_ms: int) -> None:
     """Reject a reach beyond which a dead letter or a scheduled record may have been appended."""
-    topics = request.erasure.topics
+    topics = [topic for topic in request.erasure.topics if topic.kind is not ReachKind.SOURCE]
     names = [topic.name for topic in request.erasure.named_topics]
     if wall_ms - request.asked_at_ms > REACH_AGE_MAX_MS:
         reason = f"the request took more than {REACH_AGE_MAX_MS} ms to reach the controller"
-    elif request.partition_count != reached_partition_count(image, names):
+    elif not request.erasure.parent_id and (
+        request.partition_count != reached_partition_count(image, names)
+    ):
         reason = "partitions were added or removed meanwhile"
     elif any(
         each.leader_epoch < image.topics[topic.name].partitions[each.partition].leader_epoch
@@ -119,29 +140,29 @@ def _check_current(image: ClusterImage, request: RecordErasure, wall_ms: int) ->
     raise LeaderNotAvailableError(f"the erasure was not started, because {reason}; retry")
 
 
-def _selection(erasure: Erasure) -> tuple[object, ...]:
-    names = [topic.name for topic in erasure.named_topics]
-    return names, erasure.salt, erasure.key_digests, erasure.from_ms, erasure.until_ms
-
-
-def _check_level(image: ClusterImage) -> None:
-    if image.metadata_level < ERASURES:
+def _check_repeats(image: ClusterImage, parent_id: str) -> None:
+    if sum(each.parent_id == parent_id for each in image.erasures) >= REPEATS_MAX:
         raise PolicyViolationError(
-            f"erasing needs Ottla {VERSIONS[ERASURES]} on all brokers; run "
-            "`ottla cluster finish-upgrade` first"
+            f"erasure {parent_id} has been repeated {REPEATS_MAX} times; start a new erasure"
         )
+
+
+def _selection(erasure: Erasure) -> tuple[object, ...]:
+    topics = [(topic.name, erasure.selection_of(topic).digests) for topic in erasure.named_topics]
+    return topics, erasure.salt, erasure.from_ms, erasure.until_ms
 
 
 def _check_keys(erasure: Erasure) -> None:
     """Without its digests, an erasure of keys would erase the records of all keys."""
-    digests, salt = erasure.key_digests, erasure.salt
-    if (digests or salt) and (
-        not digests or len(digests) % DIGEST_BYTES or len(salt) != SALT_BYTES
-    ):
-        raise InvalidRequestError(
-            f"the erasure has {len(digests)} bytes of digests and {len(salt)} of salt; "
-            f"specify {DIGEST_BYTES} for each key, and {SALT_BYTES} of salt"
-        )
+    sizes = [len(topic.selection.digests) for topic in erasure.topics if topic.selection]
+    if erasure.key_digests or (erasure.salt and not sizes):
+        sizes.append(len(erasure.key_digests))
+    for size in sizes:
+        if not size or size % DIGEST_BYTES or len(erasure.salt) != SALT_BYTES:
+            raise InvalidRequestError(
+                f"the erasure has {size} bytes of digests and {len(erasure.salt)} of salt; "
+                f"specify {DIGEST_BYTES} for each key, and {SALT_BYTES} of salt"
+            )
 
 
 def _erasable(image: ClusterImage, name: str, kind: ReachKind) -> TopicImage:

@@ -22,6 +22,7 @@ from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion
 from ottla.model.erasures import Erasure
 from ottla.model.errors import OttlaError
+from ottla.model.external_copies import ExternalCopy
 from ottla.model.ids import (
     BrokerEpoch,
     BrokerId,
@@ -352,6 +353,21 @@ class RecordErasure(TypedRequest[None], frozen=True, kw_only=True):
     """The wall time before the leaders were asked for the reach."""
     partition_count: int
     """What :func:`ottla.controller.erasures.reached_partition_count` returned then."""
+
+
+class ReportCopy(TypedRequest[None], frozen=True, kw_only=True):
+    """Add or replace a copy outside the brokers.
+
+    Errors: ``POLICY_VIOLATION``, ``INVALID_REQUEST``.
+    """
+
+    copy: ExternalCopy
+
+
+class ForgetCopies(TypedRequest[None], frozen=True, kw_only=True):
+    """Remove copies outside the brokers, if they are known."""
+
+    copy_ids: tuple[str, ...]
 
 
 class AlterPartitions(TypedRequest["tuple[PartitionResult, ...]"], frozen=True, kw_only=True):
@@ -756,6 +772,8 @@ Request = (
     | AlterPartitions
     | RecordDeletions
     | RecordErasure
+    | ReportCopy
+    | ForgetCopies
     | ReportLogs
     | ListReportedLogs
     | Reassign

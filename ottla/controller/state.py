@@ -20,7 +20,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.controller.archive_records import archive_in, cluster_archive_in
-from ottla.controller.erasure_records import erasure_in
+from ottla.controller.erasure_records import copy_in, erasure_in
 from ottla.controller.indexes import Indexes
 from ottla.controller.records import (
     acl_in,
@@ -39,6 +39,7 @@ from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.erasures import Erasure
 from ottla.model.errors import UnsupportedVersionError
+from ottla.model.external_copies import ExternalCopy
 from ottla.model.ids import (
     NO_BROKER,
     BrokerId,
@@ -120,6 +121,7 @@ class Replay:
         self._archive = state.image.archive
         self._server_plan = state.image.server_plan
         self._erasures: list[Erasure] = []
+        self._copies: dict[str, ExternalCopy | None] = {}
         self._data_protection = state.image.data_protection
         self._user_credentials: dict[UserMechanism, ScramCredential | None] = {}
         self._client_quotas: dict[QuotaEntity, Mapping[str, float] | None] = {}
@@ -168,6 +170,7 @@ class Replay:
             server_plan=self._server_plan,
             data_protection=self._data_protection,
             erasures=self._image.erasures + tuple(self._erasures),
+            external_copies=with_changes(self._image.external_copies, self._copies),
             user_credentials=with_changes(self._image.user_credentials, self._user_credentials),
             registry=self._image.registry if self._registry is None else self._registry.registry(),
             metadata_level=self._features.get(METADATA_FEATURE, FIRST_LEVEL),
@@ -288,6 +291,12 @@ class Replay:
 
     def _erasure_recorded(self, whole: pb.MetadataRecord) -> None:
         self._erasures.append(erasure_in(whole.erasure_recorded))
+
+    def _copy_reported(self, whole: pb.MetadataRecord) -> None:
+        self._copies[whole.copy_reported.copy_id] = copy_in(whole.copy_reported)
+
+    def _copy_forgotten(self, whole: pb.MetadataRecord) -> None:
+        self._copies[whole.copy_forgotten.copy_id] = None
 
     def _broker_config_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.broker_config_changed
@@ -469,6 +478,8 @@ class Replay:
         "data_protection_changed": _data_protection_changed,
         "server_plan_recorded": _server_plan_recorded,
         "erasure_recorded": _erasure_recorded,
+        "copy_reported": _copy_reported,
+        "copy_forgotten": _copy_forgotten,
         "broker_config_changed": _broker_config_changed,
         "client_quota_changed": _client_quota_changed,
         "group_config_changed": _group_config_changed,

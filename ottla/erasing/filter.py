@@ -8,154 +8,38 @@ An erased record is replaced by a tombstone where an older value of its key woul
 current: in ``__scheduled_records``, and in a compacted topic unless all records of a key up to some
 offset are erased.
 
-A key's *digest* is two bytes of its CRC-32, followed by a salted hash. The two bytes rule out
-nearly all other keys cheaply, however many erasures there are. Only a batch that may have a match
-is decoded. Once the filter has met all keys, a search for their bytes replaces the scan of keys.
+Only a batch that may have a match is decoded. Keys are ruled out by their hints, and once the
+filter has met all selected keys, a search for their bytes replaces the scan of keys.
 """
 
-from __future__ import annotations
-
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from hashlib import blake2b
-from itertools import accumulate, pairwise, repeat
+from itertools import accumulate, compress, pairwise, repeat
 from operator import and_
-from typing import Final, NamedTuple
+from typing import Final
 from zlib import crc32
 
-from msgspec import Struct
-
+from ottla.erasing.digests import HINT_MASK, digest_of, hint_of
+from ottla.erasing.origins import Decode, Origin, fingerprints_of, origins_in
+from ottla.erasing.rules import rules_of
+from ottla.erasing.selectors import SelectorIndex
 from ottla.model import dead_letters
-from ottla.model.erasures import DIGEST_BYTES, Erasure, PartitionReach, ReachKind, TopicReach
+from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicId
+from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader, RecordBatch, iterate_batches
 from ottla.record.compression import Buffer
-from ottla.record.keys import record_ends, scan_keys, stand_in, timestamp_deltas
+from ottla.record.keys import KEY_BYTES_MAX, record_ends, scan_keys
 from ottla.record.records import Record, iterate_records, record_bytes
 from ottla.record.rewriting import with_records, without_records
-from ottla.record.scheduled_records import due_ms_of, payload_of
+from ottla.record.scheduled_records import Payload, payload_of
 from ottla.record.varint import encode, read_varint, read_varlong
 
-_HINT_BYTES: Final = 2
-_HINT_MASK: Final = 0xFFFF
 _SEARCHED_KEYS_MAX: Final = 8
 """For more keys, one scan is quicker than a search for each."""
 _NO_VALUE_OR_HEADERS: Final = b"\x01\x00"
 _UNREADABLE: Final = (CorruptMessageError, InvalidRecordError)
-
-
-def key_digests(keys: Iterable[bytes], salt: bytes) -> bytes:
-    """Return what an erasure stores of its keys."""
-    return b"".join(sorted({_digest(key, salt) for key in keys}))
-
-
-def _digest(key: bytes, salt: bytes) -> bytes:
-    hint = (crc32(stand_in(key)) & _HINT_MASK).to_bytes(_HINT_BYTES)
-    return hint + blake2b(key, digest_size=DIGEST_BYTES - _HINT_BYTES, key=salt).digest()
-
-
-class _Rule(NamedTuple):
-    """One erasure in one partition."""
-
-    erasure: Erasure
-    topic: TopicReach
-    reach: PartitionReach
-    digests: frozenset[bytes]
-    takes_due: bool
-
-    @property
-    def leaves_tombstones(self) -> bool:
-        if self.topic.kind is ReachKind.NAMED:
-            takes_older_values = self.digests and not (
-                self.erasure.has_times or self.reach.start_offset
-            )
-            return self.topic.is_compacted and not takes_older_values
-        return self.topic.kind is ReachKind.SCHEDULED
-
-    def may_match(self, start_offset: int, end_offset: int, max_timestamp_ms: int) -> bool:
-        """No lowest timestamp is known, so later records cannot be ruled out."""
-        is_named = self.topic.kind is ReachKind.NAMED
-        return (
-            start_offset < self.reach.end_offset
-            and self.reach.start_offset < end_offset
-            and not (is_named and 0 <= max_timestamp_ms < (self.erasure.from_ms or 0))
-        )
-
-    def takes_all(self, header: BatchHeader) -> bool:
-        return (
-            self.topic.kind is ReachKind.NAMED
-            and not (self.digests or self.erasure.has_times or self.leaves_tombstones)
-            and self.reach.start_offset <= header.base_offset
-            and header.next_offset <= self.reach.end_offset
-        )
-
-    def may_have_time(self, header: BatchHeader, records: bytes) -> bool:
-        """Whether a record may be earlier than the end of the range."""
-        until_ms = self.erasure.until_ms
-        if until_ms is None or header.max_timestamp < until_ms:
-            return True
-        starts = (0, *record_ends(records, header.record_count)[:-1])
-        return header.base_timestamp + min(timestamp_deltas(records, starts)) < until_ms
-
-    def matches(self, record: Record) -> bool:
-        if not self.reach.start_offset <= record.offset < self.reach.end_offset:
-            return False
-        if self.leaves_tombstones and record.value is None and not record.headers:
-            return False
-        match self.topic.kind:
-            case ReachKind.NAMED:
-                return self._has_time(record.timestamp_ms) and self._has_key(record.key)
-            case ReachKind.DEAD_LETTERS:
-                return self._matches_dead_letter(record)
-            case ReachKind.SCHEDULED:
-                return self._matches_scheduled(record)
-
-    def _has_key(self, key: bytes | None) -> bool:
-        if not self.digests:
-            return True
-        return key is not None and _digest(key, self.erasure.salt) in self.digests
-
-    def _has_time(self, timestamp_ms: int | None) -> bool:
-        if timestamp_ms is None:
-            return not self.erasure.has_times
-        from_ms, until_ms = self.erasure.from_ms, self.erasure.until_ms
-        return (from_ms is None or from_ms <= timestamp_ms) and (
-            until_ms is None or timestamp_ms < until_ms
-        )
-
-    def _matches_dead_letter(self, record: Record) -> bool:
-        headers = dict(record.headers)
-        name = headers.get(dead_letters.TOPIC)
-        source = next(
-            (each for each in self.erasure.named_topics if each.name.encode() == name), None
-        )
-        partition, offset, timestamp_ms = (
-            _number(headers.get(each))
-            for each in (dead_letters.PARTITION, dead_letters.OFFSET, dead_letters.TIMESTAMP)
-        )
-        reach = None if source is None or partition is None else source.of(partition)
-        return (
-            reach is not None
-            and offset is not None
-            and reach.start_offset <= offset < reach.end_offset
-            and self._has_time(timestamp_ms)
-            and self._has_key(record.key)
-        )
-
-    def _matches_scheduled(self, record: Record) -> bool:
-        """A scheduled record has no offset or timestamp yet, so a range cannot select it."""
-        is_selectable = self.digests or (self.takes_due and self._was_due(record))
-        payload = payload_of(record.value) if is_selectable else None
-        return (
-            payload is not None
-            and any(each.topic_id.bytes == payload.topic_id for each in self.erasure.named_topics)
-            and self._has_key(payload.key)
-        )
-
-    def _was_due(self, record: Record) -> bool:
-        due_ms = due_ms_of(record.value)
-        return due_ms is not None and due_ms <= self.erasure.requested_at_ms
 
 
 class Eraser:
@@ -166,32 +50,33 @@ class Eraser:
         erasures: Iterable[Erasure],
         topic_id: TopicId,
         partition: int,
+        decode: Decode,
         *,
         takes_due: bool = False,
     ) -> None:
-        """Erasures of other partitions are ignored.
+        """Erasures of other partitions are ignored. Only those of a field call ``decode``.
 
         With ``takes_due``, a range erases all scheduled records for its topics that were due when
         it was requested, because any of them may have been delivered into it.
         """
-        self._rules = [
-            _Rule(erasure, topic, reach, _split(erasure.key_digests), takes_due)
-            for erasure in erasures
-            for topic, reach in erasure.reaches(topic_id, partition)
-        ]
-        self._unmet = {digest for rule in self._rules for digest in rule.digests}
-        self._hints = frozenset(int.from_bytes(each[:_HINT_BYTES]) for each in self._unmet)
+        self._decode = decode
+        self._rules = list(rules_of(erasures, topic_id, partition, takes_due=takes_due))
+        self.end_offset: Final = max((rule.reach.end_offset for rule in self._rules), default=0)
+        """No record from this offset on is erased."""
+        self._by_kind = {
+            kind: SelectorIndex((it.selector, it) for it in self._rules if it.topic.kind is kind)
+            for kind in {rule.topic.kind for rule in self._rules}
+        }
+        key_rules = [rule for rule in self._rules if rule.compares_keys]
+        self._other_rules = [rule for rule in self._rules if not rule.compares_keys]
+        self._by_hint = SelectorIndex((rule.selector, rule) for rule in key_rules).by_key_hint
+        self._unmet = {digest for rule in key_rules for digest in rule.selector.digests}
         self._searches = len(self._unmet) <= _SEARCHED_KEYS_MAX
         self._met: set[bytes] = set()
 
     def __bool__(self) -> bool:
         """Whether any erasure applies to the partition."""
         return bool(self._rules)
-
-    @property
-    def end_offset(self) -> int:
-        """No record from this offset on is erased."""
-        return max((rule.reach.end_offset for rule in self._rules), default=0)
 
     def may_match(self, start_offset: int, end_offset: int, *, max_timestamp_ms: int = -1) -> bool:
         """Whether a segment or chunk with these offsets, and no later timestamp, must be read."""
@@ -205,12 +90,11 @@ class Eraser:
         A batch that its producer sent malformed loses all records if a readable one matches.
         """
         header = batch.header
-        rules = self._rules_for(header)
-        if not rules:
+        if not self._covers(header):
             return batch
-        if any(rule.takes_all(header) for rule in rules):
+        if any(rule.takes_all(header) and rule.covers(header) for rule in self._other_rules):
             return without_records(batch)
-        erased = self._erased(batch, rules)
+        erased = self._erased(batch)
         if not erased:
             return batch
         try:
@@ -227,92 +111,101 @@ class Eraser:
 
     def matching(self, batch: RecordBatch) -> list[Record]:
         """Return the records that :meth:`apply` erases."""
-        rules = self._rules_for(batch.header)
-        return [record for record, _ in self._erased(batch, rules).values()] if rules else []
+        erased = self._erased(batch) if self._covers(batch.header) else {}
+        return [record for record, _ in erased.values()]
 
-    def _rules_for(self, header: BatchHeader) -> list[_Rule]:
-        if header.is_control or not header.record_count:
-            return []
-        return [
-            rule
-            for rule in self._rules
-            if header.partition_leader_epoch <= rule.reach.leader_epoch
-            and rule.may_match(header.base_offset, header.next_offset, header.max_timestamp)
-        ]
+    def _covers(self, header: BatchHeader) -> bool:
+        if header.is_control or not header.record_count or header.base_offset >= self.end_offset:
+            return False
+        return any(rule.covers(header) for rule in reversed(self._rules))
 
-    def _erased(self, batch: RecordBatch, rules: Sequence[_Rule]) -> dict[int, tuple[Record, bool]]:
+    def _erased(self, batch: RecordBatch) -> dict[int, tuple[Record, bool]]:
         """Return the erased records by their numbers, and whether each leaves a tombstone."""
         erased: dict[int, tuple[Record, bool]] = {}
         with suppress(*_UNREADABLE):
-            rules = self._narrowed(batch, rules)
-        if not rules:
-            return erased
+            if not self._must_decode(batch):
+                return erased
         with suppress(*_UNREADABLE):
             for number, record in enumerate(iterate_records(batch)):
-                has_hint = self._has_hint(record.key)
-                matched = [
-                    rule
-                    for rule in rules
-                    if (has_hint or not rule.digests or rule.topic.kind is ReachKind.SCHEDULED)
-                    and rule.matches(record)
-                ]
-                if matched:
-                    has_key = record.key is not None
-                    erased[number] = record, has_key and all(r.leaves_tombstones for r in matched)
+                if tombstones := list(self._tombstones(batch.header, record)):
                     self._meet(record.key)
+                    is_tombstone = record.value is None and not record.headers
+                    if not (is_tombstone and all(tombstones)):
+                        erased[number] = record, record.key is not None and all(tombstones)
         return erased
 
-    def _narrowed(self, batch: RecordBatch, rules: Sequence[_Rule]) -> list[_Rule]:
-        """Return the rules that may match, without decoding the records."""
-        header, records = batch.header, record_bytes(batch)
-        has_keys = any(rule.digests for rule in rules) and self._may_have_keys(header, records)
-        return [
-            rule
-            for rule in rules
-            if rule.topic.kind is ReachKind.SCHEDULED
-            or (
-                has_keys
-                if rule.digests
-                else rule.topic.kind is not ReachKind.NAMED or rule.may_have_time(header, records)
-            )
-        ]
+    def _tombstones(self, header: BatchHeader, record: Record) -> Iterator[bool]:
+        """Yield for each rule that matches a record whether it leaves a tombstone."""
+        for kind, index in self._by_kind.items():
+            for origin in self._origins(kind, record, index.paths):
+                for rule in index.candidates(origin):
+                    if rule.covers(header) and rule.matches(record, origin):
+                        yield rule.leaves_tombstone(origin)
 
-    def _may_have_keys(self, header: BatchHeader, records: bytes) -> bool:
+    def _origins(self, kind: ReachKind, record: Record, paths: set[str]) -> list[Origin]:
+        """Return the records of named topics whose content a record has."""
+        if kind is ReachKind.DERIVED:
+            return origins_in(record.headers)
+        content: Record | Payload | None = record
+        stated: list[Origin] = []
+        if kind is ReachKind.SCHEDULED:
+            if (content := payload_of(record.value)) is None:
+                return []
+            topic = (record.key or b"").partition(b"/")[0].decode(errors="replace")
+            origin = Origin(topic=topic, topic_id=content.topic_id, key=content.key)
+        elif kind is ReachKind.DEAD_LETTERS:
+            origin, stated = _dead_letter_origin(record), origins_in(record.headers)
+        else:
+            origin = Origin(topic="", key=record.key)
+        if paths and content is not None:
+            key = self._decode(content.key, content.headers, "key")
+            value = self._decode(content.value, content.headers, "value")
+            origin = replace(
+                origin,
+                key_fingerprints=fingerprints_of(key, paths),
+                value_fingerprints=fingerprints_of(value, paths),
+            )
+        return [origin, *stated]
+
+    def _must_decode(self, batch: RecordBatch) -> bool:
+        header, records = batch.header, record_bytes(batch)
+        others = (rule for rule in self._other_rules if rule.covers(header))
+        if any(rule.may_select(header, records) for rule in others):
+            return True
         if not self._unmet:
             return any(key in records for key in self._met)
         scan = scan_keys(records, header.record_count, last_offset_delta=header.last_offset_delta)
         keys = [key for key in scan.keys if key is not None]
-        return not self._hints.isdisjoint(map(and_, map(crc32, keys), repeat(_HINT_MASK)))
+        hints = map(and_, map(crc32, keys), repeat(HINT_MASK))
+        return any(map(self._is_selected, compress(keys, map(self._by_hint.__contains__, hints))))
 
-    def _has_hint(self, key: bytes | None) -> bool:
-        return key is not None and crc32(stand_in(key)) & _HINT_MASK in self._hints
+    def _is_selected(self, key: bytes) -> bool:
+        """A scan has only a stand-in for a long key, so that one may be selected."""
+        return len(key) > KEY_BYTES_MAX or any(
+            rule.selector.has(key) for rule in self._by_hint[hint_of(key)]
+        )
 
     def _meet(self, key: bytes | None) -> None:
         if key is not None and self._searches and self._unmet:
-            digests = self._unmet & {_digest(key, rule.erasure.salt) for rule in self._rules}
-            if digests:
+            salts = {rule.selector.erasure.salt for rule in self._by_hint.get(hint_of(key), ())}
+            if digests := self._unmet & {digest_of(key, salt) for salt in salts}:
                 self._unmet -= digests
                 self._met.add(key)
 
 
-class PartitionErasures(Struct, frozen=True):
-    """Some of the erasures that reach a partition, in a form that a child process can be sent."""
-
-    erasures: tuple[Erasure, ...]
-    topic_id: TopicId
-    partition: int
-
-    def __bool__(self) -> bool:
-        """Whether there are any."""
-        return bool(self.erasures)
-
-    def eraser(self) -> Eraser:
-        """Return their filter."""
-        return Eraser(self.erasures, self.topic_id, self.partition)
-
-
-def _split(digests: bytes) -> frozenset[bytes]:
-    return frozenset(digests[at : at + DIGEST_BYTES] for at in range(0, len(digests), DIGEST_BYTES))
+def _dead_letter_origin(record: Record) -> Origin:
+    headers = dict(record.headers)
+    topic_id = None
+    with suppress(ValueError):
+        topic_id = bytes.fromhex((headers.get(dead_letters.TOPIC_ID) or b"").decode()) or None
+    return Origin(
+        topic=(headers.get(dead_letters.TOPIC) or b"").decode(errors="replace"),
+        topic_id=topic_id,
+        partition=_number(headers.get(dead_letters.PARTITION)),
+        offset=_number(headers.get(dead_letters.OFFSET)),
+        timestamp_ms=_number(headers.get(dead_letters.TIMESTAMP)),
+        key=record.key,
+    )
 
 
 def _number(text: bytes | None) -> int | None:

@@ -11,7 +11,10 @@ from ottla.grpc_api.calls import Calls
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.errors import InvalidRequestError
+from ottla.model.external_copies import ExternalCopy
+from ottla.runtime.scheduler import paced
 from ottla.v1 import erasures_pb2, erasures_pb2_grpc
+from ottla.v1.metadata_record_pb2 import ErasureRecorded
 
 if TYPE_CHECKING:
     from ottla.grpc_common.errors import Context
@@ -45,3 +48,32 @@ class ErasuresServicer(erasures_pb2_grpc.ErasuresServicer):
         async with self._calls.call("DescribeErasures", context):
             page = await self._erasures.describe(request.erasure_ids, request.after_id)
             return message_of(erasures_pb2.DescribeErasuresResponse, page)
+
+    async def ReportCopy(
+        self, request: erasures_pb2.ReportCopyRequest, context: Context
+    ) -> erasures_pb2.ReportCopyResponse:
+        async with self._calls.call("ReportCopy", context):
+            page = await self._erasures.copies.report(
+                value_of(ExternalCopy, request.copy),
+                cluster_id=request.cluster_id,
+                first=request.first,
+            )
+            erasures = [
+                message_of(ErasureRecorded, each).SerializeToString()
+                async for each in paced(page.erasures)
+            ]
+            return message_of(erasures_pb2.ReportCopyResponse, page, erasures=erasures)
+
+    async def ForgetCopies(
+        self, request: erasures_pb2.ForgetCopiesRequest, context: Context
+    ) -> erasures_pb2.ForgetCopiesResponse:
+        async with self._calls.call("ForgetCopies", context):
+            await self._erasures.copies.forget(request.name)
+            return erasures_pb2.ForgetCopiesResponse()
+
+    async def RepeatErasure(
+        self, request: erasures_pb2.RepeatErasureRequest, context: Context
+    ) -> erasures_pb2.RepeatErasureResponse:
+        async with self._calls.call("RepeatErasure", context):
+            await self._erasures.repeat(request.erasure_id, request.topics, request.repeat_id)
+            return erasures_pb2.RepeatErasureResponse()

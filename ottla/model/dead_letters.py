@@ -18,6 +18,8 @@ It is absent for a super user."""
 HEADER_PREFIX: Final = "__dlq.errors."
 
 TOPIC: Final = HEADER_PREFIX + "topic"
+TOPIC_ID: Final = HEADER_PREFIX + "topic.id"
+"""Not in KIP-1191: in hex. It tells the topic from another one of the same name."""
 PARTITION: Final = HEADER_PREFIX + "partition"
 OFFSET: Final = HEADER_PREFIX + "offset"
 TIMESTAMP: Final = HEADER_PREFIX + "timestamp"

@@ -15,6 +15,7 @@ from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import TopicId
 
 DIGEST_BYTES: Final = 12
+IDENTITY_DIGEST_BYTES: Final = 8
 SALT_BYTES: Final = 16
 
 PARTITIONS_PER_ERASURE_MAX: Final = 20_000
@@ -22,6 +23,9 @@ PARTITIONS_PER_ERASURE_MAX: Final = 20_000
 
 ERASURES_MAX: Final = 100_000
 """The erasures that a cluster keeps: 25 a day for ten years."""
+
+REPEATS_MAX: Final = 1_000
+"""How often one erasure can be repeated in derived topics."""
 
 ERASURE_BYTES_MAX: Final = 128 * 1024 * 1024
 """The memory of all erasures together, as :attr:`Erasure.size_bytes` estimates it."""
@@ -42,6 +46,30 @@ class ReachKind(Enum):
     """The topic may have dead letters of the named topics."""
     SCHEDULED = 2
     """The topic has the records that are scheduled for the named topics."""
+    DERIVED = 3
+    """The topic may have records that Ottla has derived from those of the named topics."""
+    SOURCE = 4
+    """The erasure repeats one that names the topic. It does not apply to the topic itself."""
+
+
+_NAMED_KINDS: Final = (ReachKind.NAMED, ReachKind.SOURCE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """The keys, or the values of one field, that an erasure selects in a topic."""
+
+    field: str = ""
+    """The field's path; empty for keys."""
+    digests: bytes = b""
+    """What :func:`ottla.erasing.digests.digests_of` returns; empty for any record."""
+    identity_digests: bytes = b""
+    """Those of the keys' identities that differ from the keys, by which a loader finds rows."""
+
+    @property
+    def count(self) -> int:
+        """How many keys or values it has."""
+        return len(self.digests) // DIGEST_BYTES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,6 +83,8 @@ class PartitionReach:
     end_offset: int
     """Exclusive: the leader's log end offset, or the end of the requested range if it is lower."""
     start_offset: int = 0
+    unclean_epoch: int = -1
+    """The partition's at the request, by which a restore knows whether offsets were reused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,6 +97,12 @@ class TopicReach:
     kind: ReachKind = ReachKind.NAMED
     is_compacted: bool = False
     """Whether a range leaves tombstones, so that no older value of a key becomes current."""
+    restore_source: str = ""
+    """The topic's setting ``restore.source`` at the request."""
+    source_exists: bool = False
+    """Whether the topic from which it was restored still existed then."""
+    selection: Selection | None = field(default=None, repr=False)
+    """``None`` for the erasure's common keys. A topic is listed once for each of its selections."""
 
     def of(self, partition: int) -> PartitionReach | None:
         """Return the reach in one partition, if it has any."""
@@ -86,7 +122,15 @@ class Erasure:
     user: str = ""
     salt: bytes = b""
     key_digests: bytes = field(default=b"", repr=False)
-    """What :func:`ottla.erasing.filter.key_digests` returns; empty for records of any key."""
+    identity_digests: bytes = field(default=b"", repr=False)
+    """The common keys, for the topics without a selection; use :meth:`selection_of`."""
+    covers_namesakes: bool = False
+    """Whether the request had no offsets, so that it means the same in an earlier topic of the same
+    name. Ottla 0.8.0 did not record that."""
+    has_offsets: bool = False
+    """Whether the request had offsets. An erasure of 0.8.0 has neither this nor the above."""
+    parent_id: str = ""
+    """The erasure that this one repeats, for records that were derived after its request."""
     from_ms: int | None = None
     until_ms: int | None = None
     """The range of timestamps, whose end is exclusive; ``None`` leaves that side open."""
@@ -98,8 +142,19 @@ class Erasure:
 
     @property
     def key_count(self) -> int:
-        """How many keys it erases; 0 if it erases a range."""
-        return len(self.key_digests) // DIGEST_BYTES
+        """How many different keys it erases."""
+        selections = {self.selection_of(topic) for topic in self.named_topics}
+        return sum(each.count for each in selections if not each.field)
+
+    @property
+    def has_fields(self) -> bool:
+        """Whether it selects by a field in any topic."""
+        return any(topic.selection and topic.selection.field for topic in self.topics)
+
+    @property
+    def has_ranges(self) -> bool:
+        """Whether it selects by offsets and times alone in any topic."""
+        return not all(self.selection_of(topic).digests for topic in self.named_topics)
 
     @property
     def has_times(self) -> bool:
@@ -109,20 +164,31 @@ class Erasure:
     @property
     def named_topics(self) -> list[TopicReach]:
         """The topics that the request named."""
-        return [topic for topic in self.topics if topic.kind is ReachKind.NAMED]
+        return [topic for topic in self.topics if topic.kind in _NAMED_KINDS]
 
     @property
     def size_bytes(self) -> int:
         """About how much memory it takes."""
         entries = sum(1 + len(topic.partitions) for topic in self.topics) + len(self.readers)
-        return len(self.key_digests) + entries * _PARTITION_BYTES
+        selections = {self.selection_of(topic) for topic in self.named_topics}
+        digest_bytes = sum(len(each.digests) + len(each.identity_digests) for each in selections)
+        source_bytes = sum(len(topic.restore_source) for topic in self.topics)
+        return digest_bytes + source_bytes + entries * _PARTITION_BYTES
+
+    def selection_of(self, topic: TopicReach) -> Selection:
+        """Return the keys or values that it selects in one of its named topics."""
+        return topic.selection or Selection(
+            digests=self.key_digests, identity_digests=self.identity_digests
+        )
 
     def reaches(self, topic_id: TopicId, partition: int) -> list[tuple[TopicReach, PartitionReach]]:
         """Return where it applies to a partition. A named topic may have dead letters, too."""
         return [
             (topic, reach)
             for topic in self.topics
-            if topic.topic_id == topic_id and (reach := topic.of(partition)) is not None
+            if topic.topic_id == topic_id
+            and topic.kind is not ReachKind.SOURCE
+            and (reach := topic.of(partition)) is not None
         ]
 
 

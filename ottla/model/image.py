@@ -20,6 +20,7 @@ from ottla.model.data_protection import DataProtection
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.demotion import Demotion
 from ottla.model.erasures import Erasure
+from ottla.model.external_copies import ExternalCopy
 from ottla.model.ids import (
     NO_BROKER,
     NO_BROKER_EPOCH,
@@ -283,6 +284,8 @@ class ClusterImage:
     """The plan that ``ottla server install`` has recorded; ``None`` if there is none."""
     erasures: tuple[Erasure, ...] = field(default=(), repr=False)
     """All erasures that were ever requested, oldest first."""
+    external_copies: Mapping[str, ExternalCopy] = field(default_factory=dict, repr=False)
+    """The places outside the brokers that must apply erasures, by their ids."""
     metadata_level: int = FIRST_LEVEL
     """What the log may hold, and brokers say to each other: :mod:`ottla.model.metadata_levels`."""
 

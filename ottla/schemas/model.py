@@ -14,6 +14,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from ottla.model.limits import KIB, MIB
+from ottla.model.registry import SchemaContent
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
 
 SCHEMA_BYTES_MAX: Final = 512 * KIB
@@ -164,6 +165,12 @@ def check_size(schema: Schema) -> int:
             "into schemas that refer to each other"
         )
     return size_bytes
+
+
+def schema_in(content: SchemaContent) -> Schema:
+    """Return a schema of the registry. Its text is decompressed for each call."""
+    references = tuple(Reference(*each) for each in content.references)
+    return Schema(SchemaType(content.schema_type), content.text, references)
 
 
 def resolve(schema: Schema, look_up: Callable[[Reference], Schema | None]) -> ResolvedSchema:

@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17ottla/v1/erasures.proto\x12\x08ottla.v1\"`\n\rErasedOffsets\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x17\n\nend_offset\x18\x03 \x01(\x03H\x00\x88\x01\x01\x42\r\n\x0b_end_offset\" \n\x0e\x45rasureReaders\x12\x0e\n\x06groups\x18\x01 \x03(\t\"\xfe\x02\n\x0c\x45raseRequest\x12\x12\n\nerasure_id\x18\x01 \x01(\t\x12\x0e\n\x06topics\x18\x02 \x03(\t\x12)\n\x04keys\x18\x03 \x01(\x0b\x32\x1b.ottla.v1.EraseRequest.Keys\x12/\n\x07offsets\x18\x04 \x01(\x0b\x32\x1e.ottla.v1.EraseRequest.Offsets\x12\x14\n\x07\x66rom_ms\x18\x05 \x01(\x03H\x00\x88\x01\x01\x12\x15\n\x08until_ms\x18\x06 \x01(\x03H\x01\x88\x01\x01\x12\x11\n\ttopic_ids\x18\x07 \x03(\x0c\x12\x14\n\x07records\x18\x08 \x01(\x03H\x02\x88\x01\x01\x12)\n\x07readers\x18\t \x01(\x0b\x32\x18.ottla.v1.ErasureReaders\x1a\x14\n\x04Keys\x12\x0c\n\x04keys\x18\x01 \x03(\x0c\x1a\x32\n\x07Offsets\x12\'\n\x06ranges\x18\x01 \x03(\x0b\x32\x17.ottla.v1.ErasedOffsetsB\n\n\x08_from_msB\x0b\n\t_until_msB\n\n\x08_records\"\x0f\n\rEraseResponse\"@\n\x17\x44\x65scribeErasuresRequest\x12\x13\n\x0b\x65rasure_ids\x18\x01 \x03(\t\x12\x10\n\x08\x61\x66ter_id\x18\x02 \x01(\t\"\x8b\x02\n\rErasureHolder\x12*\n\x04kind\x18\x01 \x01(\x0e\x32\x1c.ottla.v1.ErasureHolder.Kind\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x12\r\n\x05topic\x18\x03 \x01(\t\x12\x11\n\tpartition\x18\x04 \x01(\x05\x12\x0e\n\x06reason\x18\x05 \x01(\t\"\x88\x01\n\x04Kind\x12\x14\n\x10KIND_UNSPECIFIED\x10\x00\x12\x1b\n\x17KIND_UNAVAILABLE_BROKER\x10\x01\x12\x10\n\x0cKIND_REPLICA\x10\x02\x12\x10\n\x0cKIND_JOURNAL\x10\x03\x12\x17\n\x13KIND_KEPT_DIRECTORY\x10\x04\x12\x10\n\x0cKIND_ARCHIVE\x10\x05\"\xad\x03\n\rErasureStatus\x12\x12\n\nerasure_id\x18\x01 \x01(\t\x12\x17\n\x0frequested_at_ms\x18\x02 \x01(\x03\x12\x0c\n\x04user\x18\x03 \x01(\t\x12-\n\x06topics\x18\x04 \x03(\x0b\x32\x1d.ottla.v1.ErasureStatus.Topic\x12\x11\n\tkey_count\x18\x05 \x01(\x05\x12\x14\n\x07\x66rom_ms\x18\x06 \x01(\x03H\x00\x88\x01\x01\x12\x15\n\x08until_ms\x18\x07 \x01(\x03H\x01\x88\x01\x01\x12\x14\n\x07records\x18\x08 \x01(\x03H\x02\x88\x01\x01\x12)\n\x07readers\x18\t \x01(\x0b\x32\x18.ottla.v1.ErasureReaders\x12(\n\x07holders\x18\n \x03(\x0b\x32\x17.ottla.v1.ErasureHolder\x12\x0f\n\x07is_done\x18\x0b \x01(\x08\x1aQ\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12(\n\x07offsets\x18\x03 \x03(\x0b\x32\x17.ottla.v1.ErasedOffsetsB\n\n\x08_from_msB\x0b\n\t_until_msB\n\n\x08_records\"W\n\x18\x44\x65scribeErasuresResponse\x12)\n\x08\x65rasures\x18\x01 \x03(\x0b\x32\x17.ottla.v1.ErasureStatus\x12\x10\n\x08has_more\x18\x02 \x01(\x08\x32\x9f\x01\n\x08\x45rasures\x12\x38\n\x05\x45rase\x12\x16.ottla.v1.EraseRequest\x1a\x17.ottla.v1.EraseResponse\x12Y\n\x10\x44\x65scribeErasures\x12!.ottla.v1.DescribeErasuresRequest\x1a\".ottla.v1.DescribeErasuresResponseB8\n\x08ottla.v1B\rErasuresProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17ottla/v1/erasures.proto\x12\x08ottla.v1\"`\n\rErasedOffsets\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x14\n\x0cstart_offset\x18\x02 \x01(\x03\x12\x17\n\nend_offset\x18\x03 \x01(\x03H\x00\x88\x01\x01\x42\r\n\x0b_end_offset\" \n\x0e\x45rasureReaders\x12\x0e\n\x06groups\x18\x01 \x03(\t\"\xfc\x03\n\x0c\x45raseRequest\x12\x12\n\nerasure_id\x18\x01 \x01(\t\x12\x0e\n\x06topics\x18\x02 \x03(\t\x12)\n\x04keys\x18\x03 \x01(\x0b\x32\x1b.ottla.v1.EraseRequest.Keys\x12/\n\x07offsets\x18\x04 \x01(\x0b\x32\x1e.ottla.v1.EraseRequest.Offsets\x12\x14\n\x07\x66rom_ms\x18\x05 \x01(\x03H\x00\x88\x01\x01\x12\x15\n\x08until_ms\x18\x06 \x01(\x03H\x01\x88\x01\x01\x12\x11\n\ttopic_ids\x18\x07 \x03(\x0c\x12\x14\n\x07records\x18\x08 \x01(\x03H\x02\x88\x01\x01\x12)\n\x07readers\x18\t \x01(\x0b\x32\x18.ottla.v1.ErasureReaders\x12\x34\n\nselections\x18\n \x03(\x0b\x32 .ottla.v1.EraseRequest.Selection\x1a\x14\n\x04Keys\x12\x0c\n\x04keys\x18\x01 \x03(\x0c\x1a\x32\n\x07Offsets\x12\'\n\x06ranges\x18\x01 \x03(\x0b\x32\x17.ottla.v1.ErasedOffsets\x1a\x46\n\tSelection\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x0c\n\x04keys\x18\x02 \x03(\x0c\x12\x0c\n\x04path\x18\x03 \x01(\t\x12\x0e\n\x06values\x18\x04 \x03(\tB\n\n\x08_from_msB\x0b\n\t_until_msB\n\n\x08_records\"\x0f\n\rEraseResponse\"@\n\x17\x44\x65scribeErasuresRequest\x12\x13\n\x0b\x65rasure_ids\x18\x01 \x03(\t\x12\x10\n\x08\x61\x66ter_id\x18\x02 \x01(\t\"\xd2\x02\n\rErasureHolder\x12*\n\x04kind\x18\x01 \x01(\x0e\x32\x1c.ottla.v1.ErasureHolder.Kind\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x12\r\n\x05topic\x18\x03 \x01(\t\x12\x11\n\tpartition\x18\x04 \x01(\x05\x12\x0e\n\x06reason\x18\x05 \x01(\t\x12\x0c\n\x04name\x18\x06 \x01(\t\"\xc1\x01\n\x04Kind\x12\x14\n\x10KIND_UNSPECIFIED\x10\x00\x12\x1b\n\x17KIND_UNAVAILABLE_BROKER\x10\x01\x12\x10\n\x0cKIND_REPLICA\x10\x02\x12\x10\n\x0cKIND_JOURNAL\x10\x03\x12\x17\n\x13KIND_KEPT_DIRECTORY\x10\x04\x12\x10\n\x0cKIND_ARCHIVE\x10\x05\x12\x10\n\x0cKIND_BACKUPS\x10\x06\x12\x0f\n\x0bKIND_LOADER\x10\x07\x12\x14\n\x10KIND_APPLICATION\x10\x08\"\xf9\x03\n\rErasureStatus\x12\x12\n\nerasure_id\x18\x01 \x01(\t\x12\x17\n\x0frequested_at_ms\x18\x02 \x01(\x03\x12\x0c\n\x04user\x18\x03 \x01(\t\x12-\n\x06topics\x18\x04 \x03(\x0b\x32\x1d.ottla.v1.ErasureStatus.Topic\x12\x11\n\tkey_count\x18\x05 \x01(\x05\x12\x14\n\x07\x66rom_ms\x18\x06 \x01(\x03H\x00\x88\x01\x01\x12\x15\n\x08until_ms\x18\x07 \x01(\x03H\x01\x88\x01\x01\x12\x14\n\x07records\x18\x08 \x01(\x03H\x02\x88\x01\x01\x12)\n\x07readers\x18\t \x01(\x0b\x32\x18.ottla.v1.ErasureReaders\x12(\n\x07holders\x18\n \x03(\x0b\x32\x17.ottla.v1.ErasureHolder\x12\x0f\n\x07is_done\x18\x0b \x01(\x08\x12-\n\x0c\x63onfirmed_by\x18\x0c \x03(\x0b\x32\x17.ottla.v1.ErasureHolder\x1an\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x10\n\x08topic_id\x18\x02 \x01(\x0c\x12(\n\x07offsets\x18\x03 \x03(\x0b\x32\x17.ottla.v1.ErasedOffsets\x12\x0c\n\x04path\x18\x04 \x01(\t\x12\r\n\x05\x63ount\x18\x05 \x01(\x05\x42\n\n\x08_from_msB\x0b\n\t_until_msB\n\n\x08_records\"W\n\x18\x44\x65scribeErasuresResponse\x12)\n\x08\x65rasures\x18\x01 \x03(\x0b\x32\x17.ottla.v1.ErasureStatus\x12\x10\n\x08has_more\x18\x02 \x01(\x08\"\xc4\x02\n\x11ReportCopyRequest\x12.\n\x04\x63opy\x18\x01 \x01(\x0b\x32 .ottla.v1.ReportCopyRequest.Copy\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\r\n\x05\x66irst\x18\x03 \x01(\x05\x1a\xdb\x01\n\x04\x43opy\x12\x0f\n\x07\x63opy_id\x18\x01 \x01(\t\x12\x33\n\x04kind\x18\x02 \x01(\x0e\x32%.ottla.v1.ReportCopyRequest.Copy.Kind\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x0e\n\x06topics\x18\x04 \x03(\t\x12\x18\n\x10\x65rasures_applied\x18\x05 \x01(\x05\"U\n\x04Kind\x12\x14\n\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n\x0cKIND_BACKUPS\x10\x01\x12\x0f\n\x0bKIND_LOADER\x10\x02\x12\x14\n\x10KIND_APPLICATION\x10\x03\"Y\n\x12ReportCopyResponse\x12\x10\n\x08\x65rasures\x18\x01 \x03(\x0c\x12\x0b\n\x03\x65nd\x18\x02 \x01(\x05\x12\x10\n\x08has_more\x18\x03 \x01(\x08\x12\x12\n\ncluster_id\x18\x04 \x01(\t\"#\n\x13\x46orgetCopiesRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"\x16\n\x14\x46orgetCopiesResponse\"M\n\x14RepeatErasureRequest\x12\x12\n\nerasure_id\x18\x01 \x01(\t\x12\x0e\n\x06topics\x18\x02 \x03(\t\x12\x11\n\trepeat_id\x18\x03 \x01(\t\"\x17\n\x15RepeatErasureResponse2\x89\x03\n\x08\x45rasures\x12\x38\n\x05\x45rase\x12\x16.ottla.v1.EraseRequest\x1a\x17.ottla.v1.EraseResponse\x12Y\n\x10\x44\x65scribeErasures\x12!.ottla.v1.DescribeErasuresRequest\x1a\".ottla.v1.DescribeErasuresResponse\x12G\n\nReportCopy\x12\x1b.ottla.v1.ReportCopyRequest\x1a\x1c.ottla.v1.ReportCopyResponse\x12M\n\x0c\x46orgetCopies\x12\x1d.ottla.v1.ForgetCopiesRequest\x1a\x1e.ottla.v1.ForgetCopiesResponse\x12P\n\rRepeatErasure\x12\x1e.ottla.v1.RepeatErasureRequest\x1a\x1f.ottla.v1.RepeatErasureResponseB8\n\x08ottla.v1B\rErasuresProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -28,25 +28,43 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ERASUREREADERS']._serialized_start=135
   _globals['_ERASUREREADERS']._serialized_end=167
   _globals['_ERASEREQUEST']._serialized_start=170
-  _globals['_ERASEREQUEST']._serialized_end=552
-  _globals['_ERASEREQUEST_KEYS']._serialized_start=443
-  _globals['_ERASEREQUEST_KEYS']._serialized_end=463
-  _globals['_ERASEREQUEST_OFFSETS']._serialized_start=465
-  _globals['_ERASEREQUEST_OFFSETS']._serialized_end=515
-  _globals['_ERASERESPONSE']._serialized_start=554
-  _globals['_ERASERESPONSE']._serialized_end=569
-  _globals['_DESCRIBEERASURESREQUEST']._serialized_start=571
-  _globals['_DESCRIBEERASURESREQUEST']._serialized_end=635
-  _globals['_ERASUREHOLDER']._serialized_start=638
-  _globals['_ERASUREHOLDER']._serialized_end=905
-  _globals['_ERASUREHOLDER_KIND']._serialized_start=769
-  _globals['_ERASUREHOLDER_KIND']._serialized_end=905
-  _globals['_ERASURESTATUS']._serialized_start=908
-  _globals['_ERASURESTATUS']._serialized_end=1337
-  _globals['_ERASURESTATUS_TOPIC']._serialized_start=1219
-  _globals['_ERASURESTATUS_TOPIC']._serialized_end=1300
-  _globals['_DESCRIBEERASURESRESPONSE']._serialized_start=1339
-  _globals['_DESCRIBEERASURESRESPONSE']._serialized_end=1426
-  _globals['_ERASURES']._serialized_start=1429
-  _globals['_ERASURES']._serialized_end=1588
+  _globals['_ERASEREQUEST']._serialized_end=678
+  _globals['_ERASEREQUEST_KEYS']._serialized_start=497
+  _globals['_ERASEREQUEST_KEYS']._serialized_end=517
+  _globals['_ERASEREQUEST_OFFSETS']._serialized_start=519
+  _globals['_ERASEREQUEST_OFFSETS']._serialized_end=569
+  _globals['_ERASEREQUEST_SELECTION']._serialized_start=571
+  _globals['_ERASEREQUEST_SELECTION']._serialized_end=641
+  _globals['_ERASERESPONSE']._serialized_start=680
+  _globals['_ERASERESPONSE']._serialized_end=695
+  _globals['_DESCRIBEERASURESREQUEST']._serialized_start=697
+  _globals['_DESCRIBEERASURESREQUEST']._serialized_end=761
+  _globals['_ERASUREHOLDER']._serialized_start=764
+  _globals['_ERASUREHOLDER']._serialized_end=1102
+  _globals['_ERASUREHOLDER_KIND']._serialized_start=909
+  _globals['_ERASUREHOLDER_KIND']._serialized_end=1102
+  _globals['_ERASURESTATUS']._serialized_start=1105
+  _globals['_ERASURESTATUS']._serialized_end=1610
+  _globals['_ERASURESTATUS_TOPIC']._serialized_start=1463
+  _globals['_ERASURESTATUS_TOPIC']._serialized_end=1573
+  _globals['_DESCRIBEERASURESRESPONSE']._serialized_start=1612
+  _globals['_DESCRIBEERASURESRESPONSE']._serialized_end=1699
+  _globals['_REPORTCOPYREQUEST']._serialized_start=1702
+  _globals['_REPORTCOPYREQUEST']._serialized_end=2026
+  _globals['_REPORTCOPYREQUEST_COPY']._serialized_start=1807
+  _globals['_REPORTCOPYREQUEST_COPY']._serialized_end=2026
+  _globals['_REPORTCOPYREQUEST_COPY_KIND']._serialized_start=1941
+  _globals['_REPORTCOPYREQUEST_COPY_KIND']._serialized_end=2026
+  _globals['_REPORTCOPYRESPONSE']._serialized_start=2028
+  _globals['_REPORTCOPYRESPONSE']._serialized_end=2117
+  _globals['_FORGETCOPIESREQUEST']._serialized_start=2119
+  _globals['_FORGETCOPIESREQUEST']._serialized_end=2154
+  _globals['_FORGETCOPIESRESPONSE']._serialized_start=2156
+  _globals['_FORGETCOPIESRESPONSE']._serialized_end=2178
+  _globals['_REPEATERASUREREQUEST']._serialized_start=2180
+  _globals['_REPEATERASUREREQUEST']._serialized_end=2257
+  _globals['_REPEATERASURERESPONSE']._serialized_start=2259
+  _globals['_REPEATERASURERESPONSE']._serialized_end=2282
+  _globals['_ERASURES']._serialized_start=2285
+  _globals['_ERASURES']._serialized_end=2678
 # @@protoc_insertion_point(module_scope)

@@ -24,7 +24,7 @@ class ErasureReaders(_message.Message):
     def __init__(self, groups: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class EraseRequest(_message.Message):
-    __slots__ = ("erasure_id", "topics", "keys", "offsets", "from_ms", "until_ms", "topic_ids", "records", "readers")
+    __slots__ = ("erasure_id", "topics", "keys", "offsets", "from_ms", "until_ms", "topic_ids", "records", "readers", "selections")
     class Keys(_message.Message):
         __slots__ = ("keys",)
         KEYS_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,17 @@ class EraseRequest(_message.Message):
         RANGES_FIELD_NUMBER: _ClassVar[int]
         ranges: _containers.RepeatedCompositeFieldContainer[ErasedOffsets]
         def __init__(self, ranges: _Optional[_Iterable[_Union[ErasedOffsets, _Mapping]]] = ...) -> None: ...
+    class Selection(_message.Message):
+        __slots__ = ("topic", "keys", "path", "values")
+        TOPIC_FIELD_NUMBER: _ClassVar[int]
+        KEYS_FIELD_NUMBER: _ClassVar[int]
+        PATH_FIELD_NUMBER: _ClassVar[int]
+        VALUES_FIELD_NUMBER: _ClassVar[int]
+        topic: str
+        keys: _containers.RepeatedScalarFieldContainer[bytes]
+        path: str
+        values: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, topic: _Optional[str] = ..., keys: _Optional[_Iterable[bytes]] = ..., path: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ...) -> None: ...
     ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     KEYS_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +55,7 @@ class EraseRequest(_message.Message):
     TOPIC_IDS_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     READERS_FIELD_NUMBER: _ClassVar[int]
+    SELECTIONS_FIELD_NUMBER: _ClassVar[int]
     erasure_id: str
     topics: _containers.RepeatedScalarFieldContainer[str]
     keys: EraseRequest.Keys
@@ -53,7 +65,8 @@ class EraseRequest(_message.Message):
     topic_ids: _containers.RepeatedScalarFieldContainer[bytes]
     records: int
     readers: ErasureReaders
-    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., keys: _Optional[_Union[EraseRequest.Keys, _Mapping]] = ..., offsets: _Optional[_Union[EraseRequest.Offsets, _Mapping]] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., topic_ids: _Optional[_Iterable[bytes]] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ...) -> None: ...
+    selections: _containers.RepeatedCompositeFieldContainer[EraseRequest.Selection]
+    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., keys: _Optional[_Union[EraseRequest.Keys, _Mapping]] = ..., offsets: _Optional[_Union[EraseRequest.Offsets, _Mapping]] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., topic_ids: _Optional[_Iterable[bytes]] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ..., selections: _Optional[_Iterable[_Union[EraseRequest.Selection, _Mapping]]] = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ()
@@ -68,7 +81,7 @@ class DescribeErasuresRequest(_message.Message):
     def __init__(self, erasure_ids: _Optional[_Iterable[str]] = ..., after_id: _Optional[str] = ...) -> None: ...
 
 class ErasureHolder(_message.Message):
-    __slots__ = ("kind", "broker_id", "topic", "partition", "reason")
+    __slots__ = ("kind", "broker_id", "topic", "partition", "reason", "name")
     class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         KIND_UNSPECIFIED: _ClassVar[ErasureHolder.Kind]
@@ -77,35 +90,47 @@ class ErasureHolder(_message.Message):
         KIND_JOURNAL: _ClassVar[ErasureHolder.Kind]
         KIND_KEPT_DIRECTORY: _ClassVar[ErasureHolder.Kind]
         KIND_ARCHIVE: _ClassVar[ErasureHolder.Kind]
+        KIND_BACKUPS: _ClassVar[ErasureHolder.Kind]
+        KIND_LOADER: _ClassVar[ErasureHolder.Kind]
+        KIND_APPLICATION: _ClassVar[ErasureHolder.Kind]
     KIND_UNSPECIFIED: ErasureHolder.Kind
     KIND_UNAVAILABLE_BROKER: ErasureHolder.Kind
     KIND_REPLICA: ErasureHolder.Kind
     KIND_JOURNAL: ErasureHolder.Kind
     KIND_KEPT_DIRECTORY: ErasureHolder.Kind
     KIND_ARCHIVE: ErasureHolder.Kind
+    KIND_BACKUPS: ErasureHolder.Kind
+    KIND_LOADER: ErasureHolder.Kind
+    KIND_APPLICATION: ErasureHolder.Kind
     KIND_FIELD_NUMBER: _ClassVar[int]
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     kind: ErasureHolder.Kind
     broker_id: int
     topic: str
     partition: int
     reason: str
-    def __init__(self, kind: _Optional[_Union[ErasureHolder.Kind, str]] = ..., broker_id: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    name: str
+    def __init__(self, kind: _Optional[_Union[ErasureHolder.Kind, str]] = ..., broker_id: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., reason: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
 
 class ErasureStatus(_message.Message):
-    __slots__ = ("erasure_id", "requested_at_ms", "user", "topics", "key_count", "from_ms", "until_ms", "records", "readers", "holders", "is_done")
+    __slots__ = ("erasure_id", "requested_at_ms", "user", "topics", "key_count", "from_ms", "until_ms", "records", "readers", "holders", "is_done", "confirmed_by")
     class Topic(_message.Message):
-        __slots__ = ("name", "topic_id", "offsets")
+        __slots__ = ("name", "topic_id", "offsets", "path", "count")
         NAME_FIELD_NUMBER: _ClassVar[int]
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         OFFSETS_FIELD_NUMBER: _ClassVar[int]
+        PATH_FIELD_NUMBER: _ClassVar[int]
+        COUNT_FIELD_NUMBER: _ClassVar[int]
         name: str
         topic_id: bytes
         offsets: _containers.RepeatedCompositeFieldContainer[ErasedOffsets]
-        def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., offsets: _Optional[_Iterable[_Union[ErasedOffsets, _Mapping]]] = ...) -> None: ...
+        path: str
+        count: int
+        def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ..., offsets: _Optional[_Iterable[_Union[ErasedOffsets, _Mapping]]] = ..., path: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
     ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
     REQUESTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
@@ -117,6 +142,7 @@ class ErasureStatus(_message.Message):
     READERS_FIELD_NUMBER: _ClassVar[int]
     HOLDERS_FIELD_NUMBER: _ClassVar[int]
     IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMED_BY_FIELD_NUMBER: _ClassVar[int]
     erasure_id: str
     requested_at_ms: int
     user: str
@@ -128,7 +154,8 @@ class ErasureStatus(_message.Message):
     readers: ErasureReaders
     holders: _containers.RepeatedCompositeFieldContainer[ErasureHolder]
     is_done: bool
-    def __init__(self, erasure_id: _Optional[str] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureStatus.Topic, _Mapping]]] = ..., key_count: _Optional[int] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ErasureHolder, _Mapping]]] = ..., is_done: _Optional[bool] = ...) -> None: ...
+    confirmed_by: _containers.RepeatedCompositeFieldContainer[ErasureHolder]
+    def __init__(self, erasure_id: _Optional[str] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureStatus.Topic, _Mapping]]] = ..., key_count: _Optional[int] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Union[ErasureReaders, _Mapping]] = ..., holders: _Optional[_Iterable[_Union[ErasureHolder, _Mapping]]] = ..., is_done: _Optional[bool] = ..., confirmed_by: _Optional[_Iterable[_Union[ErasureHolder, _Mapping]]] = ...) -> None: ...
 
 class DescribeErasuresResponse(_message.Message):
     __slots__ = ("erasures", "has_more")
@@ -137,3 +164,72 @@ class DescribeErasuresResponse(_message.Message):
     erasures: _containers.RepeatedCompositeFieldContainer[ErasureStatus]
     has_more: bool
     def __init__(self, erasures: _Optional[_Iterable[_Union[ErasureStatus, _Mapping]]] = ..., has_more: _Optional[bool] = ...) -> None: ...
+
+class ReportCopyRequest(_message.Message):
+    __slots__ = ("copy", "cluster_id", "first")
+    class Copy(_message.Message):
+        __slots__ = ("copy_id", "kind", "name", "topics", "erasures_applied")
+        class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+            __slots__ = ()
+            KIND_UNSPECIFIED: _ClassVar[ReportCopyRequest.Copy.Kind]
+            KIND_BACKUPS: _ClassVar[ReportCopyRequest.Copy.Kind]
+            KIND_LOADER: _ClassVar[ReportCopyRequest.Copy.Kind]
+            KIND_APPLICATION: _ClassVar[ReportCopyRequest.Copy.Kind]
+        KIND_UNSPECIFIED: ReportCopyRequest.Copy.Kind
+        KIND_BACKUPS: ReportCopyRequest.Copy.Kind
+        KIND_LOADER: ReportCopyRequest.Copy.Kind
+        KIND_APPLICATION: ReportCopyRequest.Copy.Kind
+        COPY_ID_FIELD_NUMBER: _ClassVar[int]
+        KIND_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        TOPICS_FIELD_NUMBER: _ClassVar[int]
+        ERASURES_APPLIED_FIELD_NUMBER: _ClassVar[int]
+        copy_id: str
+        kind: ReportCopyRequest.Copy.Kind
+        name: str
+        topics: _containers.RepeatedScalarFieldContainer[str]
+        erasures_applied: int
+        def __init__(self, copy_id: _Optional[str] = ..., kind: _Optional[_Union[ReportCopyRequest.Copy.Kind, str]] = ..., name: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., erasures_applied: _Optional[int] = ...) -> None: ...
+    COPY_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_FIELD_NUMBER: _ClassVar[int]
+    copy: ReportCopyRequest.Copy
+    cluster_id: str
+    first: int
+    def __init__(self, copy: _Optional[_Union[ReportCopyRequest.Copy, _Mapping]] = ..., cluster_id: _Optional[str] = ..., first: _Optional[int] = ...) -> None: ...
+
+class ReportCopyResponse(_message.Message):
+    __slots__ = ("erasures", "end", "has_more", "cluster_id")
+    ERASURES_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    erasures: _containers.RepeatedScalarFieldContainer[bytes]
+    end: int
+    has_more: bool
+    cluster_id: str
+    def __init__(self, erasures: _Optional[_Iterable[bytes]] = ..., end: _Optional[int] = ..., has_more: _Optional[bool] = ..., cluster_id: _Optional[str] = ...) -> None: ...
+
+class ForgetCopiesRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ForgetCopiesResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class RepeatErasureRequest(_message.Message):
+    __slots__ = ("erasure_id", "topics", "repeat_id")
+    ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    REPEAT_ID_FIELD_NUMBER: _ClassVar[int]
+    erasure_id: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    repeat_id: str
+    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., repeat_id: _Optional[str] = ...) -> None: ...
+
+class RepeatErasureResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

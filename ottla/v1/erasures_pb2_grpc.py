@@ -26,6 +26,21 @@ class ErasuresStub:
                 request_serializer=ottla_dot_v1_dot_erasures__pb2.DescribeErasuresRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_erasures__pb2.DescribeErasuresResponse.FromString,
                 _registered_method=True)
+        self.ReportCopy = channel.unary_unary(
+                '/ottla.v1.Erasures/ReportCopy',
+                request_serializer=ottla_dot_v1_dot_erasures__pb2.ReportCopyRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_erasures__pb2.ReportCopyResponse.FromString,
+                _registered_method=True)
+        self.ForgetCopies = channel.unary_unary(
+                '/ottla.v1.Erasures/ForgetCopies',
+                request_serializer=ottla_dot_v1_dot_erasures__pb2.ForgetCopiesRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_erasures__pb2.ForgetCopiesResponse.FromString,
+                _registered_method=True)
+        self.RepeatErasure = channel.unary_unary(
+                '/ottla.v1.Erasures/RepeatErasure',
+                request_serializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.FromString,
+                _registered_method=True)
 
 
 class ErasuresServicer:
@@ -49,6 +64,30 @@ class ErasuresServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReportCopy(self, request, context):
+        """For Ottla's backups, loaders and stream applications: record how many erasures a copy outside
+        the brokers has applied, and return the next ones. Needs read on the copy's topics; for a new
+        location of backups, alter on the cluster.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ForgetCopies(self, request, context):
+        """Stop waiting for the copies with a name, whose data has been deleted. Needs delete on their
+        topics; for a location of backups, alter on the cluster.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RepeatErasure(self, request, context):
+        """Apply an erasure again to derived topics, up to their present ends. Needs write on them.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ErasuresServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -61,6 +100,21 @@ def add_ErasuresServicer_to_server(servicer, server):
                     servicer.DescribeErasures,
                     request_deserializer=ottla_dot_v1_dot_erasures__pb2.DescribeErasuresRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_erasures__pb2.DescribeErasuresResponse.SerializeToString,
+            ),
+            'ReportCopy': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportCopy,
+                    request_deserializer=ottla_dot_v1_dot_erasures__pb2.ReportCopyRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_erasures__pb2.ReportCopyResponse.SerializeToString,
+            ),
+            'ForgetCopies': grpc.unary_unary_rpc_method_handler(
+                    servicer.ForgetCopies,
+                    request_deserializer=ottla_dot_v1_dot_erasures__pb2.ForgetCopiesRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_erasures__pb2.ForgetCopiesResponse.SerializeToString,
+            ),
+            'RepeatErasure': grpc.unary_unary_rpc_method_handler(
+                    servicer.RepeatErasure,
+                    request_deserializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -118,6 +172,87 @@ class Erasures:
             '/ottla.v1.Erasures/DescribeErasures',
             ottla_dot_v1_dot_erasures__pb2.DescribeErasuresRequest.SerializeToString,
             ottla_dot_v1_dot_erasures__pb2.DescribeErasuresResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportCopy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Erasures/ReportCopy',
+            ottla_dot_v1_dot_erasures__pb2.ReportCopyRequest.SerializeToString,
+            ottla_dot_v1_dot_erasures__pb2.ReportCopyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ForgetCopies(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Erasures/ForgetCopies',
+            ottla_dot_v1_dot_erasures__pb2.ForgetCopiesRequest.SerializeToString,
+            ottla_dot_v1_dot_erasures__pb2.ForgetCopiesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RepeatErasure(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Erasures/RepeatErasure',
+            ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.SerializeToString,
+            ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.FromString,
             options,
             channel_credentials,
             insecure,

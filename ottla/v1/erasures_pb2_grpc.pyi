@@ -41,6 +41,17 @@ class ErasuresStub:
     """
     DescribeErasures: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.DescribeErasuresRequest, _erasures_pb2.DescribeErasuresResponse]
     """Ask all brokers what they still have of erasures. Needs describe on an erasure's topics."""
+    ReportCopy: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.ReportCopyRequest, _erasures_pb2.ReportCopyResponse]
+    """For Ottla's backups, loaders and stream applications: record how many erasures a copy outside
+    the brokers has applied, and return the next ones. Needs read on the copy's topics; for a new
+    location of backups, alter on the cluster.
+    """
+    ForgetCopies: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.ForgetCopiesRequest, _erasures_pb2.ForgetCopiesResponse]
+    """Stop waiting for the copies with a name, whose data has been deleted. Needs delete on their
+    topics; for a location of backups, alter on the cluster.
+    """
+    RepeatErasure: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.RepeatErasureRequest, _erasures_pb2.RepeatErasureResponse]
+    """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
 
 @_typing.type_check_only
 class ErasuresAsyncStub(ErasuresStub):
@@ -55,6 +66,17 @@ class ErasuresAsyncStub(ErasuresStub):
     """
     DescribeErasures: _aio.UnaryUnaryMultiCallable[_erasures_pb2.DescribeErasuresRequest, _erasures_pb2.DescribeErasuresResponse]  # type: ignore[assignment]
     """Ask all brokers what they still have of erasures. Needs describe on an erasure's topics."""
+    ReportCopy: _aio.UnaryUnaryMultiCallable[_erasures_pb2.ReportCopyRequest, _erasures_pb2.ReportCopyResponse]  # type: ignore[assignment]
+    """For Ottla's backups, loaders and stream applications: record how many erasures a copy outside
+    the brokers has applied, and return the next ones. Needs read on the copy's topics; for a new
+    location of backups, alter on the cluster.
+    """
+    ForgetCopies: _aio.UnaryUnaryMultiCallable[_erasures_pb2.ForgetCopiesRequest, _erasures_pb2.ForgetCopiesResponse]  # type: ignore[assignment]
+    """Stop waiting for the copies with a name, whose data has been deleted. Needs delete on their
+    topics; for a location of backups, alter on the cluster.
+    """
+    RepeatErasure: _aio.UnaryUnaryMultiCallable[_erasures_pb2.RepeatErasureRequest, _erasures_pb2.RepeatErasureResponse]  # type: ignore[assignment]
+    """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
 
 class ErasuresServicer(metaclass=_abc_1.ABCMeta):
     """Any broker serves these calls. End offsets are exclusive."""
@@ -78,5 +100,34 @@ class ErasuresServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_erasures_pb2.DescribeErasuresResponse, _abc.Awaitable[_erasures_pb2.DescribeErasuresResponse]]:
         """Ask all brokers what they still have of erasures. Needs describe on an erasure's topics."""
+
+    @_abc_1.abstractmethod
+    def ReportCopy(
+        self,
+        request: _erasures_pb2.ReportCopyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_erasures_pb2.ReportCopyResponse, _abc.Awaitable[_erasures_pb2.ReportCopyResponse]]:
+        """For Ottla's backups, loaders and stream applications: record how many erasures a copy outside
+        the brokers has applied, and return the next ones. Needs read on the copy's topics; for a new
+        location of backups, alter on the cluster.
+        """
+
+    @_abc_1.abstractmethod
+    def ForgetCopies(
+        self,
+        request: _erasures_pb2.ForgetCopiesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_erasures_pb2.ForgetCopiesResponse, _abc.Awaitable[_erasures_pb2.ForgetCopiesResponse]]:
+        """Stop waiting for the copies with a name, whose data has been deleted. Needs delete on their
+        topics; for a location of backups, alter on the cluster.
+        """
+
+    @_abc_1.abstractmethod
+    def RepeatErasure(
+        self,
+        request: _erasures_pb2.RepeatErasureRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_erasures_pb2.RepeatErasureResponse, _abc.Awaitable[_erasures_pb2.RepeatErasureResponse]]:
+        """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
 
 def add_ErasuresServicer_to_server(servicer: ErasuresServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

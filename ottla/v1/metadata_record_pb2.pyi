@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed", "erasure_recorded")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed", "erasure_recorded", "copy_reported", "copy_forgotten")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -76,6 +76,8 @@ class MetadataRecord(_message.Message):
     ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ARCHIVE_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ERASURE_RECORDED_FIELD_NUMBER: _ClassVar[int]
+    COPY_REPORTED_FIELD_NUMBER: _ClassVar[int]
+    COPY_FORGOTTEN_FIELD_NUMBER: _ClassVar[int]
     controller_elected: ControllerElected
     broker_registered: BrokerRegistered
     broker_fencing_changed: BrokerFencingChanged
@@ -108,7 +110,9 @@ class MetadataRecord(_message.Message):
     archive_changed: ArchiveChanged
     cluster_archive_changed: ClusterArchiveChanged
     erasure_recorded: ErasureRecorded
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ..., erasure_recorded: _Optional[_Union[ErasureRecorded, _Mapping]] = ...) -> None: ...
+    copy_reported: CopyReported
+    copy_forgotten: CopyForgotten
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ..., erasure_recorded: _Optional[_Union[ErasureRecorded, _Mapping]] = ..., copy_reported: _Optional[_Union[CopyReported, _Mapping]] = ..., copy_forgotten: _Optional[_Union[CopyForgotten, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -589,31 +593,48 @@ class ClusterArchiveChanged(_message.Message):
     def __init__(self, prefix: _Optional[str] = ..., claims: _Optional[_Iterable[str]] = ..., directory_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class ErasureRecorded(_message.Message):
-    __slots__ = ("erasure_id", "topics", "requested_at_ms", "user", "salt", "key_digests", "from_ms", "until_ms", "records", "readers", "knows_readers")
+    __slots__ = ("erasure_id", "topics", "requested_at_ms", "user", "salt", "key_digests", "from_ms", "until_ms", "records", "readers", "knows_readers", "identity_digests", "covers_namesakes", "parent_id", "has_offsets")
     class Partition(_message.Message):
-        __slots__ = ("partition", "leader_epoch", "start_offset", "end_offset")
+        __slots__ = ("partition", "leader_epoch", "start_offset", "end_offset", "unclean_epoch")
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+        UNCLEAN_EPOCH_FIELD_NUMBER: _ClassVar[int]
         partition: int
         leader_epoch: int
         start_offset: int
         end_offset: int
-        def __init__(self, partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
+        unclean_epoch: int
+        def __init__(self, partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., unclean_epoch: _Optional[int] = ...) -> None: ...
+    class Selection(_message.Message):
+        __slots__ = ("field", "digests", "identity_digests")
+        FIELD_FIELD_NUMBER: _ClassVar[int]
+        DIGESTS_FIELD_NUMBER: _ClassVar[int]
+        IDENTITY_DIGESTS_FIELD_NUMBER: _ClassVar[int]
+        field: str
+        digests: bytes
+        identity_digests: bytes
+        def __init__(self, field: _Optional[str] = ..., digests: _Optional[bytes] = ..., identity_digests: _Optional[bytes] = ...) -> None: ...
     class Topic(_message.Message):
-        __slots__ = ("topic_id", "name", "kind", "is_compacted", "partitions")
+        __slots__ = ("topic_id", "name", "kind", "is_compacted", "partitions", "selection", "restore_source", "source_exists")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         NAME_FIELD_NUMBER: _ClassVar[int]
         KIND_FIELD_NUMBER: _ClassVar[int]
         IS_COMPACTED_FIELD_NUMBER: _ClassVar[int]
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+        SELECTION_FIELD_NUMBER: _ClassVar[int]
+        RESTORE_SOURCE_FIELD_NUMBER: _ClassVar[int]
+        SOURCE_EXISTS_FIELD_NUMBER: _ClassVar[int]
         topic_id: bytes
         name: str
         kind: int
         is_compacted: bool
         partitions: _containers.RepeatedCompositeFieldContainer[ErasureRecorded.Partition]
-        def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., kind: _Optional[int] = ..., is_compacted: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[ErasureRecorded.Partition, _Mapping]]] = ...) -> None: ...
+        selection: ErasureRecorded.Selection
+        restore_source: str
+        source_exists: bool
+        def __init__(self, topic_id: _Optional[bytes] = ..., name: _Optional[str] = ..., kind: _Optional[int] = ..., is_compacted: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[ErasureRecorded.Partition, _Mapping]]] = ..., selection: _Optional[_Union[ErasureRecorded.Selection, _Mapping]] = ..., restore_source: _Optional[str] = ..., source_exists: _Optional[bool] = ...) -> None: ...
     ERASURE_ID_FIELD_NUMBER: _ClassVar[int]
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     REQUESTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
@@ -625,6 +646,10 @@ class ErasureRecorded(_message.Message):
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     READERS_FIELD_NUMBER: _ClassVar[int]
     KNOWS_READERS_FIELD_NUMBER: _ClassVar[int]
+    IDENTITY_DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    COVERS_NAMESAKES_FIELD_NUMBER: _ClassVar[int]
+    PARENT_ID_FIELD_NUMBER: _ClassVar[int]
+    HAS_OFFSETS_FIELD_NUMBER: _ClassVar[int]
     erasure_id: str
     topics: _containers.RepeatedCompositeFieldContainer[ErasureRecorded.Topic]
     requested_at_ms: int
@@ -636,4 +661,28 @@ class ErasureRecorded(_message.Message):
     records: int
     readers: _containers.RepeatedScalarFieldContainer[str]
     knows_readers: bool
-    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureRecorded.Topic, _Mapping]]] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., salt: _Optional[bytes] = ..., key_digests: _Optional[bytes] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Iterable[str]] = ..., knows_readers: _Optional[bool] = ...) -> None: ...
+    identity_digests: bytes
+    covers_namesakes: bool
+    parent_id: str
+    has_offsets: bool
+    def __init__(self, erasure_id: _Optional[str] = ..., topics: _Optional[_Iterable[_Union[ErasureRecorded.Topic, _Mapping]]] = ..., requested_at_ms: _Optional[int] = ..., user: _Optional[str] = ..., salt: _Optional[bytes] = ..., key_digests: _Optional[bytes] = ..., from_ms: _Optional[int] = ..., until_ms: _Optional[int] = ..., records: _Optional[int] = ..., readers: _Optional[_Iterable[str]] = ..., knows_readers: _Optional[bool] = ..., identity_digests: _Optional[bytes] = ..., covers_namesakes: _Optional[bool] = ..., parent_id: _Optional[str] = ..., has_offsets: _Optional[bool] = ...) -> None: ...
+
+class CopyReported(_message.Message):
+    __slots__ = ("copy_id", "kind", "name", "topics", "erasures_applied")
+    COPY_ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    ERASURES_APPLIED_FIELD_NUMBER: _ClassVar[int]
+    copy_id: str
+    kind: int
+    name: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    erasures_applied: int
+    def __init__(self, copy_id: _Optional[str] = ..., kind: _Optional[int] = ..., name: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., erasures_applied: _Optional[int] = ...) -> None: ...
+
+class CopyForgotten(_message.Message):
+    __slots__ = ("copy_id",)
+    COPY_ID_FIELD_NUMBER: _ClassVar[int]
+    copy_id: str
+    def __init__(self, copy_id: _Optional[str] = ...) -> None: ...

@@ -164,3 +164,25 @@ async def test_list_has_all_erasures_of_several_pages_in_order(broker):
     ids = [await broker.admin.erase([TOPIC], keys=[KEY]) for _ in range(PAGE_ERASURES_MAX + 1)]
 
     assert [each.erasure_id for each in await broker.admin.describe_erasures()] == ids
+
+
+async def test_readers_are_unknown_if_the_requester_may_not_list_all_groups(broker):
+    await broker.set_rules(rule("delete topic"))
+
+    async with as_user(broker) as admin:
+        await start_erasure(
+            admin, ErasureRequest(erasure_id="e", topics=(TOPIC,), keys=(KEY,), readers=())
+        )
+
+    assert (await broker.admin.describe_erasures())[0].readers is None
+
+
+async def test_keys_never_apply_to_the_internal_topics_of_an_application(broker):
+    await broker.create_topic("changelog__app")
+
+    await broker.admin.erase([TOPIC, "changelog__app"], keys=[b"7"])
+
+    (status,) = await broker.admin.describe_erasures()
+    assert [each.name for each in status.topics] == [TOPIC]
+    with pytest.raises(InvalidRequestError, match="name the application's input topics"):
+        await broker.admin.erase(["changelog__app"], keys=[b"7"])

@@ -6,7 +6,9 @@ from uuid import UUID
 
 import pytest
 
-from ottla.erasing.filter import Eraser, key_digests
+from ottla.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.erasing.digests import digests_of
+from ottla.erasing.filter import Eraser
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.record.batch import RecordBatch, restamped, split_batches, with_header
@@ -18,6 +20,7 @@ from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import batch
 
 TOPIC_ID, LETTERS_ID, SALT = UUID(int=1), UUID(int=2), bytes(16)
+DECODE = ContentDecoder(StoredSchemas())
 KEYS = [None, b"", b"a", b"ab", b"\x00", b"k" * 300, b"l" * 70_000, *(b"%d" % n for n in range(12))]
 
 
@@ -44,7 +47,7 @@ class Wanted:
             erasure_id="e",
             topics=(topic, *others),
             salt=SALT,
-            key_digests=key_digests(self.keys or (), SALT),
+            key_digests=digests_of(self.keys or (), SALT),
             from_ms=self.from_ms,
             until_ms=self.until_ms,
         )
@@ -124,7 +127,7 @@ def test_filter_agrees_with_a_plain_implementation_and_is_idempotent(codec):
     for seed in range(60):
         random = Random(f"{codec} {seed}")
         wanted = [any_wanted(random, seed % 3 == 0) for _ in range(random.randint(1, 3))]
-        eraser = Eraser([each.erasure() for each in wanted], TOPIC_ID, 0)
+        eraser = Eraser([each.erasure() for each in wanted], TOPIC_ID, 0, DECODE)
         offset = 0
         while offset < 60:
             sent = any_batch(random, codec, offset)
@@ -150,14 +153,14 @@ def test_transaction_marker_is_never_erased():
     )
     marker = stored(made.view)
 
-    assert Eraser([Wanted().erasure()], TOPIC_ID, 0).apply(marker) is marker
+    assert Eraser([Wanted().erasure()], TOPIC_ID, 0, DECODE).apply(marker) is marker
 
 
 def test_malformed_batch_loses_all_records_if_a_readable_one_matches():
     whole = stored(batch(b"one", b"two", key=b"ada"))
     malformed = with_header(whole.header, bytes(whole.records)[:-3])
 
-    kept = Eraser([Wanted(keys=[b"ada"]).erasure()], TOPIC_ID, 0).apply(malformed)
+    kept = Eraser([Wanted(keys=[b"ada"]).erasure()], TOPIC_ID, 0, DECODE).apply(malformed)
 
     assert bytes(kept.view) == bytes(without_records(malformed).view)
 
@@ -177,6 +180,6 @@ def test_dead_letter_is_erased_if_its_original_is(topic, offset, time_ms, is_era
         (dead_letters.OFFSET, b"%d" % offset),
         (dead_letters.TIMESTAMP, b"%d" % time_ms),
     ]
-    eraser = Eraser([Wanted(from_ms=10).erasure(letters)], LETTERS_ID, 0)
+    eraser = Eraser([Wanted(from_ms=10).erasure(letters)], LETTERS_ID, 0, DECODE)
 
     assert bool(eraser.matching(stored(batch(b"v", headers=headers)))) == is_erased

@@ -20,7 +20,8 @@ from ottla.grpc_common.mapping import conversion_of
 from ottla.model import administration, erasure_requests, moves
 from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
-from ottla.model.erasures import Holding, PartitionReach
+from ottla.model.erasures import Erasure, Holding, PartitionReach
+from ottla.model.external_copies import ExternalCopy, PendingErasures
 from ottla.model.image import QuotaEntity
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.server_plan import ServerPlan
@@ -34,6 +35,7 @@ from ottla.v1 import (
     erasure_peers_pb2,
     erasures_pb2,
     groups_pb2,
+    metadata_record_pb2,
     topics_pb2,
     transactions_pb2,
     types_pb2,
@@ -56,6 +58,9 @@ MESSAGES_OF_VALUES = {
     administration.QuorumNode: cluster_pb2.DescribeQuorumResponse.Node,
     administration.RecentChange: cluster_pb2.ListRecentChangesResponse.Change,
     Holding: erasure_peers_pb2.ListHoldingsResponse.Holding,
+    Erasure: metadata_record_pb2.ErasureRecorded,
+    ExternalCopy: erasures_pb2.ReportCopyRequest.Copy,
+    PendingErasures: erasures_pb2.ReportCopyResponse,
     PartitionId: erasure_peers_pb2.GetLogEndsResponse.End,
     PartitionReach: erasure_peers_pb2.GetLogEndsResponse.End,
     erasure_requests.ErasurePage: erasures_pb2.DescribeErasuresResponse,

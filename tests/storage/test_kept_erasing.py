@@ -4,7 +4,8 @@ from itertools import count
 
 import pytest
 
-from ottla.erasing.filter import key_digests
+from ottla.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.erasing.digests import digests_of
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import RecordBatch
@@ -32,7 +33,7 @@ OTHERS = {b"other-%02d" % each for each in range(1, 20, 2)}
 def erasure(*, end=20, epoch=0, topic_id=TOPIC, keys=(b"ann",), name="e"):
     reach = PartitionReach(partition=0, leader_epoch=epoch, end_offset=end)
     topics = (TopicReach(topic_id=topic_id, name="web", partitions=(reach,)),)
-    return Erasure(erasure_id=name, topics=topics, salt=SALT, key_digests=key_digests(keys, SALT))
+    return Erasure(erasure_id=name, topics=topics, salt=SALT, key_digests=digests_of(keys, SALT))
 
 
 def person(number):
@@ -58,7 +59,7 @@ def with_kept(keep=lambda manager: manager.replace_damaged(WEB), record=person):
 
 def erase(manager, *erasures):
     for unerased in manager.kept.unerased(erasures):
-        list(manager.kept.erase(unerased))
+        list(manager.kept.erase(unerased, ContentDecoder(StoredSchemas())))
     assert manager.kept.unerased(erasures) == []
 
 

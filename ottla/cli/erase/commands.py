@@ -60,7 +60,7 @@ def _backups_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., 
 
 
 @click.group(cls=_CommandWithSubcommands, subcommand_metavar="")
-@click.argument("topics", metavar="TOPIC...", nargs=-1, required=True)
+@click.argument("topics", metavar="[TOPIC]...", nargs=-1)
 @click.option(
     "--key",
     "keys",
@@ -68,6 +68,14 @@ def _backups_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., 
     multiple=True,
     help="Erase the records with this key, also where it is stored with a schema, as JSON or as a "
     "binary number. Fields are written as order=7,line=2. Can be repeated.",
+)
+@click.option(
+    "--where",
+    "conditions",
+    metavar="[TOPIC:]FIELD=VALUE",
+    multiple=True,
+    help="Erase the records whose key or value has this field, such as orders:customer_id=777. "
+    "With TOPIC, it is that topic's only selection. Can be repeated to erase further records.",
 )
 @click.option(
     "--keys-from",
@@ -119,19 +127,33 @@ def erase(
     as_json: bool,
     **options: Any,  # noqa: ANN401 -- click's
 ) -> None:
-    """Erase the records of keys, offsets or times from the whole cluster, after confirmation.
+    """Erase the records of keys, fields, offsets or times everywhere, after confirmation.
 
-    It erases the records that were written until now and meet all given conditions, from replicas,
-    the archive, dead letters and scheduled records. All other records keep their offsets.
+    It erases the matching records that were written until now, with all that Ottla has derived from
+    them: dead letters, results of jobs, the state of stream applications, and the rows of loaders.
+    All other records keep their offsets.
     """
     keys = _keys(*map(options.pop, ("keys", "key_files", "column")), is_hex=options["is_hex"])
-    offsets = [_offset_range(text, options["topics"]) for text in options.pop("offsets")]
-    if not (keys or offsets or options["since"] or options["until"]):
-        raise click.UsageError("specify --key, --keys-from, --offsets, --from-timestamp or --until")
+    from ottla.cli.erase.conditions import selections_in  # noqa: PLC0415
+
+    fields = selections_in(options.pop("conditions"), options["topics"], has_keys=bool(keys))
+    topics = [name for name in options.pop("topics") if all(it.topic != name for it in fields)]
+    if not topics and (keys or not fields):
+        raise click.UsageError("specify a TOPIC" + " for the keys" * bool(keys))
+    named = [*topics, *(each.topic for each in fields)]
+    offsets = [_offset_range(text, named) for text in options.pop("offsets")]
+    if topics and not keys and fields:
+        raise click.UsageError(
+            f"topic {topics[0]} has no selection; specify --key or --where for it"
+        )
+    if topics and not (keys or offsets or options["since"] or options["until"]):
+        raise click.UsageError(
+            "specify --key, --keys-from, --where, --offsets, --from-timestamp or --until"
+        )
     from ottla.cli.erase import run  # noqa: PLC0415 -- brings gRPC along
 
     options["is_exact"] |= options.pop("is_hex")
-    selection = run.Selection(keys=keys, offsets=offsets, **options)
+    selection = run.Selection(topics=topics, fields=fields, keys=keys, offsets=offsets, **options)
     if dry_run:
         run.preview(connection, selection, as_json=as_json)
     else:
@@ -152,14 +174,30 @@ def erase(
 @json_option
 @connection_options
 def status(ids: Sequence[str], *, connection: Connection, **options: Any) -> None:  # noqa: ANN401
-    """Show what is erased, and which brokers, backups, mirrors and groups may have the records.
+    """Show what is erased, and what may still have the records.
 
-    Exits with status 0 only if every broker confirms that the cluster has none of the records.
+    Exits with status 0 only if every broker, location of backups, loader and stream application has
+    confirmed the erasure.
     """
     from ottla.cli.erase.status import show_status  # noqa: PLC0415 -- brings gRPC along
 
     if not show_status(connection, ids, **options):
         raise click.exceptions.Exit(1)
+
+
+@erase.command(short_help="Stop waiting for backups, a loader or an application that is gone.")
+@click.argument("name")
+@yes_option
+@connection_options
+def forget(name: str, *, connection: Connection, yes: bool) -> None:
+    """Let erasures stop waiting for a location of backups, a loader or an application's instance.
+
+    Delete its data first, because Ottla can no longer check it. NAME is as `ottla erase status`
+    shows it. One that still runs is waited for again.
+    """
+    from ottla.cli.erase import run  # noqa: PLC0415 -- brings gRPC along
+
+    run.forget(connection, name, yes=yes)
 
 
 def _keys(

@@ -47,6 +47,8 @@ class KeySearch:
         self._forms: Counter[tuple[str, str]] = Counter()
         self._mentions: dict[bytes, str] = {}
         self._undecoded: set[str] = set()
+        self._numbered: defaultdict[bytes, dict[str, str]] = defaultdict(dict)
+        """For each typed number, the topics in which it is a key's only field, with its name."""
 
     def begin(self, topic: str) -> None:
         """Take the batches of another topic from now on."""
@@ -72,6 +74,17 @@ class KeySearch:
         for key in new:
             matches[key] = self._is_wanted(key, decoded.get(key))
         return [each for each in records if each.key is not None and matches[each.key]]
+
+    def check_is_unambiguous(self) -> None:
+        """Raise :exc:`CommandError` if a number is the id of rows in several tables."""
+        for fields in self._numbered.values():
+            if len(fields) > 1:
+                topic, name = min(fields.items())
+                raise CommandError(
+                    f"the key is the number of a row in each of {named(sorted(fields))}, "
+                    "and those may belong to different people; specify a selection for each topic, "
+                    f"as in --where {topic}:{name}=VALUE"
+                )
 
     def notes(self) -> list[str]:
         """Return in which other forms the keys were found."""
@@ -101,7 +114,7 @@ class KeySearch:
         return warnings
 
     def _is_wanted(self, key: bytes, decoded: bytes | None) -> bool:
-        spellings = stored_spellings(key, decoded) if self._decoder else [(key, "")]
+        spellings = list(stored_spellings(key, decoded)) if self._decoder else [(key, "")]
         hits = [(spelling, form) for spelling, form in spellings if spelling in self._wanted]
         if not hits:
             return False
@@ -109,6 +122,10 @@ class KeySearch:
         if (form := hits[0][1]) and key not in self.stored:
             self._forms[self._topic, form] += 1
         self.stored.add(key)
+        whole = next((each for each, _ in spellings if isinstance(each, frozenset)), ())
+        for name, value in whole if len(whole) == 1 else ():
+            if value.isdecimal() and value.encode() in self._wanted:
+                self._numbered[value.encode()][self._topic] = name
         return True
 
     async def _decode(self, records: list[Record]) -> dict[bytes | None, bytes]:

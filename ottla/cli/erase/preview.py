@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
 
+from ottla.cli.erase.field_search import FieldSearch
 from ottla.cli.erase.key_search import KeySearch
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
@@ -21,6 +22,7 @@ from ottla.client.admin.pieces import read_pieces
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import start_offsets
 from ottla.client.admin.values import TopicDescription
+from ottla.erasing.decoding import ContentDecoder, StoredSchemas
 from ottla.erasing.filter import Eraser
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.erasures import Erasure, PartitionReach, TopicReach
@@ -57,15 +59,15 @@ async def find_matches(
     admin: Admin,
     request: ErasureRequest,
     topics: Sequence[TopicDescription],
-    search: KeySearch | None,
+    searches: Mapping[str, KeySearch | FieldSearch | None],
     progress: Progress,
 ) -> Matches:
-    """Count the records in the request's ranges; with a ``search``, only those with its keys."""
+    """Count the records in the request's ranges; in a topic with a search, only its matches."""
     matches = Matches()
     for topic in topics:
         ranges = await _ranges(admin, request, topic)
         erasers = _erasers(request, topic, ranges)
-        if search is not None:
+        if isinstance(search := searches[topic.name], KeySearch):
             search.begin(topic.name)
         async for partition, batch in _batches(admin, ranges):
             progress.advance(batch.header.record_count, len(batch.view))
@@ -138,11 +140,14 @@ def _erasers(
     erasure = Erasure(
         erasure_id="", topics=(reach,), from_ms=request.from_ms, until_ms=request.until_ms
     )
-    return {each: Eraser([erasure], reach.topic_id, each.partition) for each in ranges}
+    return {
+        each: Eraser([erasure], reach.topic_id, each.partition, ContentDecoder(StoredSchemas()))
+        for each in ranges
+    }
 
 
 def _candidates(
-    batch: RecordBatch, eraser: Eraser | None, search: KeySearch | None
+    batch: RecordBatch, eraser: Eraser | None, search: KeySearch | FieldSearch | None
 ) -> list[Record]:
     """Like an erasure, this takes as many records of a malformed batch as are readable."""
     records: list[Record] = []

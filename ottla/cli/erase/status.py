@@ -18,7 +18,7 @@ from ottla.cli.output import print_facts, print_json, printable, say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.erasures import describe_holders
 from ottla.client.admin.session import session_of
-from ottla.model.erasure_requests import ErasureStatus
+from ottla.model.erasure_requests import ErasureStatus, Holder
 from ottla.model.errors import OttlaError
 from ottla.model.wording import as_time, counted, named, plural
 from ottla.runtime.backoff import Backoff
@@ -50,7 +50,7 @@ def show_status(
     shows_all: bool,
     as_json: bool,
 ) -> bool:
-    """Print the erasures; return whether the cluster has no record of any of them."""
+    """Print the erasures; return whether all are done."""
 
     async def look(admin: Admin) -> bool:
         statuses = await watch(admin, ids, wait_ms, attrgetter("is_done"))
@@ -128,13 +128,16 @@ def print_reports(reports: Sequence[Report], *, as_json: bool) -> None:
 def _facts(report: Report) -> Iterator[tuple[str, str]]:
     status, copies = report.status, report.copies
     yield "erasure", status.erasure_id
-    yield "state", "done: the cluster has none of the records" if status.is_done else "not done"
+    yield "state", "done" if status.is_done else "not done"
     yield "requested", f"{as_time(status.requested_at_ms)} by {status.user}"
-    yield "topics", ", ".join(topic.name for topic in status.topics)
+    yield "topics", ", ".join(dict.fromkeys(topic.name for topic in status.topics))
     yield "selection", ", ".join(_conditions(status))
     yield "records", "not counted" if status.records is None else f"{status.records:,}"
     if status.holders:
         yield "still held by", "; ".join(describe_holders(status.holders))
+    brokers = ["all brokers"] * all(each.name for each in status.holders)
+    if confirmed := [*brokers, *describe_holders(status.confirmed_by)]:
+        yield "confirmed by", "; ".join(confirmed)
     if copies is None:
         yield "backups, mirrors", f"unknown: {report.problem}"
     else:
@@ -148,11 +151,15 @@ def _facts(report: Report) -> Iterator[tuple[str, str]]:
 def _conditions(status: ErasureStatus) -> Iterator[str]:
     if status.key_count:
         yield counted(status.key_count, "stored key")
+    for each in status.topics:
+        if each.path:
+            yield f"{counted(each.count, 'value')} of {each.path} in {each.name}"
     if status.from_ms is not None:
         yield f"from {as_time(status.from_ms)}"
     if status.until_ms is not None:
         yield f"until {as_time(status.until_ms - 1)}"
-    has_others = status.key_count or (status.from_ms, status.until_ms) != (None, None)
+    has_contents = any(each.count for each in status.topics)
+    has_others = has_contents or (status.from_ms, status.until_ms) != (None, None)
     ranges = [each for topic in status.topics for each in topic.offsets]
     if not has_others or any(each.start_offset for each in ranges):
         texts = [f"{it.partition}:{it.start_offset}-{(it.end_offset or 0) - 1}" for it in ranges]
@@ -179,12 +186,17 @@ def _mirrors_text(copies: Copies) -> str:
     )
 
 
+def _holder_document(holder: Holder) -> dict[str, object]:
+    return {**asdict(holder), "kind": holder.kind.name.lower()}
+
+
 def _document(report: Report) -> dict[str, object]:
     status, copies = report.status, report.copies
     return {
         **asdict(status),
         "topics": [{**asdict(each), "topic_id": str(each.topic_id)} for each in status.topics],
-        "holders": [{**asdict(each), "kind": each.kind.name.lower()} for each in status.holders],
+        "holders": list(map(_holder_document, status.holders)),
+        "confirmed_by": list(map(_holder_document, status.confirmed_by)),
         "backups": None if copies is None else [asdict(each) for each in copies.backups],
         "mirrors": None if copies is None else [asdict(each) for each in copies.mirrors],
         "cluster_id": report.cluster_id,

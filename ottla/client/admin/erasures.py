@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ottla.client.admin.session import SessionOwner, session_of
+from ottla.erasing.fields import text_of
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.erasure_requests import (
     ErasurePage,
@@ -16,10 +17,13 @@ from ottla.model.erasure_requests import (
     Holder,
     HolderKind,
     OffsetRange,
+    TopicSelection,
+    check_erasure_level,
 )
 from ottla.model.errors import OttlaError
+from ottla.model.replacing import replace
 from ottla.model.wording import named, plural
-from ottla.v1 import erasures_pb2
+from ottla.v1 import cluster_pb2, erasures_pb2
 
 _PLACES: Final = {
     HolderKind.UNKNOWN: "files{of} on {brokers}",
@@ -28,6 +32,9 @@ _PLACES: Final = {
     HolderKind.JOURNAL: "the journal of {brokers}",
     HolderKind.KEPT_DIRECTORY: "kept directories{of} on {brokers}",
     HolderKind.ARCHIVE: "the archive{of}",
+    HolderKind.BACKUPS: "the backups in {names}",
+    HolderKind.LOADER: "the loader {names}",
+    HolderKind.APPLICATION: "the application {names}",
 }
 
 
@@ -36,9 +43,10 @@ class ErasureAdmin(SessionOwner):
 
     async def erase(
         self,
-        topics: Iterable[str],
+        topics: Iterable[str] = (),
         *,
         keys: Iterable[bytes | str] | None = None,
+        selections: Iterable[TopicSelection] = (),
         offsets: Iterable[OffsetRange] | None = None,
         from_ms: int | None = None,
         until_ms: int | None = None,
@@ -46,9 +54,10 @@ class ErasureAdmin(SessionOwner):
     ) -> str:
         """Start to erase the records that were written until now and meet all given conditions.
 
-        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. ``until_ms`` is
-        exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call that repeats an
-        ``erasure_id`` erases nothing new.
+        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. Each of
+        ``selections`` adds a topic with keys of its own, or with the values of a field.
+        ``until_ms`` is exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call
+        that repeats an ``erasure_id`` erases nothing new.
 
         Errors: InvalidRequestError, PolicyViolationError for a protected topic,
         TopicAuthorizationError, UnknownTopicOrPartitionError, OffsetOutOfRangeError.
@@ -58,6 +67,7 @@ class ErasureAdmin(SessionOwner):
             erasure_id=new_erasure_id() if erasure_id is None else erasure_id,
             topics=tuple(topics),
             keys=None if keys is None else tuple(map(_key_bytes, keys)),
+            selections=tuple(map(_checked, selections)),
             offsets=None if offsets is None else tuple(offsets),
             from_ms=from_ms,
             until_ms=until_ms,
@@ -66,7 +76,7 @@ class ErasureAdmin(SessionOwner):
         return request.erasure_id
 
     async def describe_erasures(self, erasure_ids: Iterable[str] = ()) -> list[ErasureStatus]:
-        """Return these erasures, or all, oldest first, with what in the cluster still holds them.
+        """Return these erasures, or all, oldest first, with what still holds them.
 
         Errors: ResourceNotFoundError, TopicAuthorizationError.
         """
@@ -83,6 +93,20 @@ class ErasureAdmin(SessionOwner):
                 return statuses
             request.after_id = statuses[-1].erasure_id
 
+    async def forget_copy(self, name: str) -> None:
+        """Let erasures stop waiting for backups, a loader or an application whose data is deleted.
+
+        ``name`` is that of a holder in :meth:`describe_erasures`. A copy that still runs reports
+        again, and is then waited for as before.
+
+        Errors: ResourceNotFoundError, TopicAuthorizationError, ClusterAuthorizationError.
+        """
+        await self._usable().call_any(
+            lambda broker: broker.erasures.ForgetCopies,
+            erasures_pb2.ForgetCopiesRequest(name=name),
+            failed=_end_if_not_found,
+        )
+
 
 def new_erasure_id() -> str:
     """Return an id that no erasure has."""
@@ -92,6 +116,12 @@ def new_erasure_id() -> str:
 async def start_erasure(admin: SessionOwner, request: ErasureRequest) -> None:
     """Send a request, which may include what a preview has found."""
     request.check()
+    if request.selections:  # A broker of 0.8.0 would ignore them.
+        cluster = await session_of(admin).call_any(
+            lambda broker: broker.cluster.DescribeCluster,
+            cluster_pb2.DescribeClusterRequest(without_counts=True),
+        )
+        check_erasure_level(cluster.metadata_level)
     message = message_of(erasures_pb2.EraseRequest, request)
     await session_of(admin).call_any(
         lambda broker: broker.erasures.Erase, message, failed=_end_if_not_found
@@ -109,6 +139,7 @@ def describe_holders(holders: Iterable[Holder]) -> list[str]:
         names = sorted({it.topic + f"-{it.partition}" * (it.partition >= 0) for it in some} - {""})
         phrase = _PLACES[kind].format(
             of=f" of {named(names)}" if names else "",
+            names=named(list(dict.fromkeys(each.name for each in some))),
             brokers=f"{plural(len(brokers), 'broker')} {named(brokers)}",
         )
         phrases.append(f"{phrase} ({reason})" if reason else phrase)
@@ -126,6 +157,12 @@ def _check_is_list(**arguments: object) -> None:
     for name, value in arguments.items():
         if isinstance(value, str | bytes | bytearray):
             raise TypeError(f"{name} is a single {type(value).__name__}; specify a list")
+
+
+def _checked(selection: TopicSelection) -> TopicSelection:
+    _check_is_list(keys=selection.keys, values=selection.values)
+    keys, values = map(_key_bytes, selection.keys), map(text_of, selection.values)
+    return replace(selection, keys=tuple(keys), values=tuple(values))
 
 
 def _key_bytes(key: object) -> bytes:

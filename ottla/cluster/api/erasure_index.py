@@ -6,9 +6,10 @@ from bisect import bisect_left
 from collections.abc import Iterable, KeysView, Sequence
 from typing import NamedTuple
 
-from ottla.erasing.filter import PartitionErasures
-from ottla.model.erasures import Erasure, PartitionReach
+from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.model.erasures import Erasure, PartitionReach, ReachKind
 from ottla.model.ids import TopicId
+from ottla.model.registry import EMPTY_REGISTRY
 from ottla.runtime.scheduler import paced
 
 PartitionKey = tuple[TopicId, int]
@@ -35,7 +36,10 @@ class ErasureIndex:
     def __init__(self, erasures: Sequence[Erasure]) -> None:
         self.erasures = erasures
         """Replace it with those of each new image. Erasures are only ever appended."""
+        self.registry = EMPTY_REGISTRY
+        """Likewise. Erasures that select by a field need its schemas."""
         self._count = 0
+        self._repeats: dict[str, list[Erasure]] = {}
         self._numbers: dict[str, int] = {}
         self._reaches: dict[PartitionKey, list[Reach]] = {}
         self._end_offsets: dict[PartitionKey, int] = {}
@@ -49,6 +53,11 @@ class ErasureIndex:
         """Return how many erasures the cluster had before one; -1 if it is unknown."""
         self._add_before(len(self.erasures))
         return self._numbers.get(erasure_id, -1)
+
+    def repeats_of(self, erasure_id: str) -> Sequence[Erasure]:
+        """Return the erasures that repeat one in derived topics."""
+        self._add_before(len(self.erasures))
+        return self._repeats.get(erasure_id, ())
 
     def partitions(self) -> KeysView[PartitionKey]:
         """Return all that an erasure reaches."""
@@ -82,14 +91,16 @@ class ErasureIndex:
         """Return the result of :meth:`covering` in the form that filters batches."""
         reaches = self.covering(key, first=first, from_offset=from_offset)
         by_number = {each.number: each.erasure for each in reaches}
-        return PartitionErasures(tuple(by_number.values()), *key)
+        return PartitionErasures.of(by_number.values(), *key, self.registry)
 
     def _add_before(self, count: int) -> None:
         while (number := self._count) < count:
             erasure = self.erasures[number]
             self._numbers[erasure.erasure_id] = number
+            if erasure.parent_id:
+                self._repeats.setdefault(erasure.parent_id, []).append(erasure)
             for topic in erasure.topics:
-                for each in topic.partitions:
+                for each in () if topic.kind is ReachKind.SOURCE else topic.partitions:
                     key = topic.topic_id, each.partition
                     self._reaches.setdefault(key, []).append(Reach(number, erasure, each))
                     self._end_offsets[key] = max(each.end_offset, self._end_offsets.get(key, 0))

@@ -7,6 +7,7 @@ from typing import NamedTuple, Protocol
 
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
 from ottla.model.erasures import PartitionReach
+from ottla.model.external_copies import ExternalCopy, PendingErasures
 from ottla.model.ids import BrokerId, TopicId
 
 
@@ -26,8 +27,25 @@ The string is the id of the erasure, for which that broker then holds dead lette
 """
 
 
+class CopiesService(Protocol):
+    """Keeps track of the copies outside the brokers. Any broker serves it."""
+
+    async def report(self, copy: ExternalCopy, *, cluster_id: str, first: int) -> PendingErasures:
+        """Record a copy, and return a page of its erasures from number ``first`` on."""
+
+    async def forget(self, name: str) -> None:
+        """Remove the copies with this name."""
+
+
 class ErasuresService(Protocol):
     """Starts erasures, and reports on them. Any broker serves it."""
+
+    @property
+    def copies(self) -> CopiesService:
+        """The service for the copies that apply them."""
+
+    async def repeat(self, erasure_id: str, topics: Sequence[str], repeat_id: str) -> None:
+        """Apply an erasure again to derived topics, up to their present ends."""
 
     async def erase(self, request: ErasureRequest) -> None:
         """Return when the erasure is in the metadata. Repeating a request changes nothing."""

@@ -26,6 +26,7 @@ class MetadataCache:
         self.image = image
         """The latest image that was applied here. Only :meth:`publish` changes it."""
         self.erasures: Final = ErasureIndex(image.erasures)
+        self.erasures.registry = image.registry
         self._listeners: list[ImageListener] = []
         self._waiting: dict[asyncio.Future[ClusterImage], Condition] = {}
 
@@ -52,6 +53,7 @@ class MetadataCache:
             self.image.metadata_offset,
         )
         self.image, self.erasures.erasures = image, image.erasures
+        self.erasures.registry = image.registry
         for listener in self._listeners:
             listener(image)
         for future, condition in list(self._waiting.items()):

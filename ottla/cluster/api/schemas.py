@@ -18,10 +18,9 @@ from ottla.model.registry import LATEST, SchemaContent
 from ottla.schemas.model import (
     CompatibilityLevel,
     Incompatibility,
-    Reference,
     ResolvedSchema,
     Schema,
-    SchemaType,
+    schema_in,
 )
 
 
@@ -34,9 +33,7 @@ class RegisteredSchema(NamedTuple):
     @property
     def schema(self) -> Schema:
         """Its type, text and references. The text is decompressed for each call."""
-        content = self.content
-        references = tuple(Reference(*each) for each in content.references)
-        return Schema(SchemaType(content.schema_type), content.text, references)
+        return schema_in(self.content)
 
 
 class SubjectVersion(NamedTuple):

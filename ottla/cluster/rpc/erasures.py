@@ -52,7 +52,7 @@ async def get_log_ends(
     if response is None:
         return {}
     return {
-        value_of(PartitionId, end): value_of(PartitionReach, end, start_offset=0)
+        value_of(PartitionId, end): value_of(PartitionReach, end, start_offset=0, unclean_epoch=-1)
         async for end in paced(response.ends)
     }
 

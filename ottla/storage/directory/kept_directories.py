@@ -10,6 +10,7 @@ from uuid import UUID
 
 from msgspec import Struct
 
+from ottla.erasing.origins import Decode
 from ottla.model.administration import KeptTruncation
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.erasures import Erasure
@@ -111,11 +112,13 @@ class KeptDirectories:
                         break
         return list(found.values())
 
-    def erase(self, unerased: Unerased) -> Iterator[None]:
+    def erase(self, unerased: Unerased, decode: Decode) -> Iterator[None]:
         """Apply erasures, in steps that wait for the disk; raises :exc:`OSError`."""
         path, kept = unerased.path, self._kept.get(unerased.path.name)
         if self._file_system.exists(path):
-            eraser = kept_eraser(unerased.erasures, unerased.topic_id, unerased.partition.partition)
+            eraser = kept_eraser(
+                unerased.erasures, unerased.topic_id, unerased.partition.partition, decode
+            )
             for _ in erase_kept(path, eraser, file_system=self._file_system):
                 yield
                 if self._kept.get(path.name) is not kept:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, cast
 
 from ottla.erasing.filter import Eraser
+from ottla.erasing.origins import Decode
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
@@ -39,14 +40,16 @@ from ottla.storage.segment.intact_batches import next_sound_batch
 _STEP_BYTES: Final = MIB
 
 
-def kept_eraser(erasures: Sequence[Erasure], topic_id: TopicId, partition: int) -> Eraser:
+def kept_eraser(
+    erasures: Sequence[Erasure], topic_id: TopicId, partition: int, decode: Decode
+) -> Eraser:
     """Return the filter for a kept directory, from which no compaction removes what was due."""
     widened = [*erasures, *map(_for_earlier_epochs, erasures)]
-    return Eraser(widened, topic_id, partition, takes_due=True)
+    return Eraser(widened, topic_id, partition, decode, takes_due=True)
 
 
 def _for_earlier_epochs(erasure: Erasure) -> Erasure:
-    if not (erasure.key_digests or erasure.has_times):
+    if erasure.has_ranges and not erasure.has_times:
         return replace(erasure, topics=())
     topics = tuple(
         replace(

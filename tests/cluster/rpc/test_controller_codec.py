@@ -51,6 +51,7 @@ from ottla.controller.requests import (
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
+    ForgetCopies,
     ListReportedLogs,
     LogReport,
     NewPartitions,
@@ -73,6 +74,7 @@ from ottla.controller.requests import (
     RegistryResult,
     RemoveVoter,
     RenewArchiveClaim,
+    ReportCopy,
     ReportedLog,
     ReportLogs,
     Request,
@@ -90,7 +92,7 @@ from ottla.model.administration import ConfigChange, ConfigOperation, PlannedMov
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
 from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
-from ottla.model.erasures import Erasure, PartitionReach, TopicReach
+from ottla.model.erasures import Erasure, PartitionReach, Selection, TopicReach
 from ottla.model.errors import (
     ERRORS_BY_CODE,
     InvalidRequestError,
@@ -99,6 +101,7 @@ from ottla.model.errors import (
     TopicAlreadyExistsError,
     UnsupportedVersionError,
 )
+from ottla.model.external_copies import ExternalCopy
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition
 from ottla.model.image import BrokerListener, QuotaEntity
 from ottla.model.log_condition import LogCondition
@@ -265,6 +268,7 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
                     topic_id=st.uuids(),
                     name=TEXT,
                     kind=...,
+                    selection=st.none() | st.builds(Selection, field=TEXT),
                     partitions=several(
                         st.builds(
                             PartitionReach, partition=INT32, leader_epoch=INT32, end_offset=INT64
@@ -276,6 +280,13 @@ REQUESTS: dict[type, st.SearchStrategy[object]] = {
             from_ms=st.none() | INT64,
         ),
     ),
+    ReportCopy: st.builds(
+        ReportCopy,
+        copy=st.builds(
+            ExternalCopy, copy_id=TEXT, name=TEXT, topics=several(TEXT), erasures_applied=INT32
+        ),
+    ),
+    ForgetCopies: st.builds(ForgetCopies, copy_ids=several(TEXT)),
     RecordServerPlan: st.builds(
         RecordServerPlan,
         plan=st.builds(
@@ -446,6 +457,8 @@ ANSWERS: dict[type, st.SearchStrategy[object]] = {
     UnregisterBroker: st.none(),
     RecordDataProtection: st.none(),
     RecordErasure: st.none(),
+    ReportCopy: st.none(),
+    ForgetCopies: st.none(),
     RecordServerPlan: st.none(),
     SetDemotion: st.none(),
     SetDraining: st.none(),

@@ -48,6 +48,7 @@ from ottla.controller.requests import (
     ElectLeaders,
     EstablishCluster,
     FenceBroker,
+    ForgetCopies,
     ListReportedLogs,
     LogReport,
     NewPartitions,
@@ -68,6 +69,7 @@ from ottla.controller.requests import (
     RegisterSchema,
     RemoveVoter,
     RenewArchiveClaim,
+    ReportCopy,
     ReportedLog,
     ReportLogs,
     Request,
@@ -87,6 +89,7 @@ from ottla.model.data_protection import DataProtection
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.erasures import Erasure
 from ottla.model.errors import InvalidRequestError
+from ottla.model.external_copies import CopyKind, ExternalCopy
 from ottla.model.ids import (
     BrokerEpoch,
     BrokerId,
@@ -249,6 +252,11 @@ REQUESTS: Final[list[tuple[Any, str]]] = [
         ),
         "0807a00102a206070a050a01613800",
     ),
+    (
+        ReportCopy(copy=ExternalCopy(copy_id="a", kind=CopyKind.LOADER, name="b")),
+        "0807a00102aa060a0a080a016110021a0162",
+    ),
+    (ForgetCopies(copy_ids=("a",)), "0807a00102b206030a0161"),
     (
         RecordServerPlan(
             plan=ServerPlan(revision=2, installed_on="a", removed_servers=(3,)), replaces_revision=1

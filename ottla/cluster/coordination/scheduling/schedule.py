@@ -22,6 +22,7 @@ from typing import ClassVar, Final
 
 from msgspec import Struct, field
 
+from ottla.cluster.api.erasure_index import ErasureIndex
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
@@ -31,8 +32,6 @@ from ottla.coordinator.scheduling.entries import entry_offset
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.coordinator.scheduling.requests import Sequences
 from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
-from ottla.erasing.filter import Eraser
-from ottla.model.erasures import Erasure
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB, SCHEDULED_DELIVERY_TIMEOUT_MS
@@ -87,7 +86,7 @@ class ScheduleContext(Struct, frozen=True, kw_only=True):
     target_of: Callable[[str], Target | None]
     random_bytes: Callable[[], bytes]
     """Returns 16."""
-    erasures: Callable[[], Sequence[Erasure]]
+    erasures: ErasureIndex
     counts: Counts = field(default_factory=Counts)
 
 
@@ -197,9 +196,9 @@ class Schedule:
 
     async def _forget_erased(self) -> None:
         """Remove the records of new erasures, whether or not the log has lost them yet."""
-        erasures, partition = self.context.erasures(), self.partition
-        new = erasures[self._erasure_count :]
-        if eraser := Eraser(new, partition.topic_id, partition.topic_partition.partition):
+        index, partition = self.context.erasures, self.partition
+        erasures, key = index.erasures, (partition.topic_id, partition.topic_partition.partition)
+        if eraser := index.to_apply(key, first=self._erasure_count).eraser():
             async for batch in self._batches():
                 if batch.header.base_offset >= eraser.end_offset:
                     break
@@ -226,7 +225,7 @@ class Schedule:
         except OttlaError:
             timetable.put_back(taken)
             raise
-        if self._erasure_count != len(self.context.erasures()):
+        if self._erasure_count != len(self.context.erasures.erasures):
             count = 0  # The new one may have some of these.
         timetable.put_back(taken[count:])
         self._deliver(taken[:count])

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from ottla.cluster.replicas.archive.survey import Survey
-from ottla.erasing.filter import PartitionErasures
+from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS, Offset

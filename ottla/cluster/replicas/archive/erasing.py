@@ -32,7 +32,7 @@ from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.erasing.filter import PartitionErasures
+from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace

@@ -15,7 +15,7 @@ from functools import partial
 from ottla.cluster.replicas.archive.building import Replacements, empty_chunk
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import matches
-from ottla.erasing.filter import PartitionErasures
+from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.archive import ArchiveEntry
 from ottla.model.archive_repair import (
     FROM_REPLICA,

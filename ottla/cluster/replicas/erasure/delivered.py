@@ -80,7 +80,7 @@ class DeliveredRecords:
         return [
             each
             for each in reaches
-            if each.number > finished and each.offsets.end_offset and not each.erasure.key_digests
+            if each.number > finished and each.offsets.end_offset and each.erasure.has_ranges
         ]
 
     def _progress_of(self, partition: Partition) -> _Progress:

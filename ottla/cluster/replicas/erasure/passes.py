@@ -33,7 +33,7 @@ from ottla.cluster.replicas.erasure.progress import (
     unapplied_in,
 )
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.erasing.filter import PartitionErasures
+from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.replacing import replace
@@ -167,7 +167,7 @@ class ErasurePasses:
         name, log = partition.topic_partition, partition.log
         job = ErasureJob(
             directory=str(log.directory),
-            erasures=PartitionErasures(tuple(plan.erasures), *key_of(partition)),
+            erasures=PartitionErasures.of(plan.erasures, *key_of(partition), self._index.registry),
             groups=tuple((each,) for each in plan.segments),
             active_offset=plan.active_offset,
             end_offset=plan.done.offset,

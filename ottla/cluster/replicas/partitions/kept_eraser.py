@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.erasing.decoding import ContentDecoder
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.erasures import Erasure, Holding
 from ottla.storage.directory.kept_directories import KeptDirectories
@@ -43,7 +44,8 @@ class KeptEraser:
         """Apply the erasures that each directory lacks."""
         loop, failures = asyncio.get_running_loop(), {}
         for unerased in self._kept.unerased(self._metadata.image.erasures):
-            step = partial(next, self._kept.erase(unerased), "done")
+            decode = ContentDecoder(self._metadata.image.registry)
+            step = partial(next, self._kept.erase(unerased, decode), "done")
             try:
                 while await loop.run_in_executor(self._log_thread, step) is None:
                     pass

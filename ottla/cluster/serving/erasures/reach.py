@@ -16,7 +16,6 @@ from ottla.cluster.api.erasures import AskLogEnds, LogEnds, PartitionId
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
-from ottla.controller.erasures import reached_topics
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.erasures import PartitionReach, ReachKind, TopicReach
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
@@ -52,13 +51,13 @@ async def led_here(
 
 
 async def find_reach(
-    request: ErasureRequest, metadata: MetadataCache, ask: AskLogEnds
+    request: ErasureRequest,
+    topics: Sequence[tuple[TopicImage, ReachKind]],
+    metadata: MetadataCache,
+    ask: AskLogEnds,
 ) -> tuple[TopicReach, ...]:
-    """Return the reach in the named topics, and in those that may have copies of their records."""
-    selected = [
-        (topic, kind, _ranges(request, topic, kind))
-        for topic, kind in reached_topics(metadata.image, request.topics)
-    ]
+    """Return the reach in each of the topics."""
+    selected = [(topic, kind, _ranges(request, topic, kind)) for topic, kind in topics]
     wanted = {
         PartitionId(topic.topic_id, each.partition): topic.name
         for topic, _, ranges in selected

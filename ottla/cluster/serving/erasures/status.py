@@ -1,44 +1,77 @@
-"""Turns an erasure and the brokers' holdings into the status that one caller may see."""
+"""Turns an erasure with what brokers and copies report into the status that one caller may see."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple, Self
 
+from ottla.cluster.api.erasure_index import ErasureIndex
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.erasure_requests import ErasedTopic, ErasureStatus, Holder, HolderKind, OffsetRange
 from ottla.model.erasures import Erasure, Holding, TopicReach
-from ottla.model.ids import BrokerId
+from ottla.model.external_copies import ExternalCopy
+from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.runtime.scheduler import paced
 
 HOLDERS_PER_BROKER_MAX: Final = 10
+LISTED_COPIES_MAX: Final = 100
 """Enough to show what an erasure waits for, in a response of bounded size."""
 
 MayDescribe = Callable[[Resource], bool]
 
 
+class Family(NamedTuple):
+    """An erasure and its repeats, which have one status."""
+
+    erasure: Erasure
+    members: list[tuple[int, Erasure]]
+    """All of them, with their numbers."""
+
+    @classmethod
+    def of(cls, erasure: Erasure, index: ErasureIndex) -> Self:
+        """Return the family of an erasure."""
+        members = (erasure, *index.repeats_of(erasure.erasure_id))
+        return cls(erasure, [(index.number_of(each.erasure_id), each) for each in members])
+
+
 async def statuses_of(
-    erasures: Sequence[Erasure],
+    families: Sequence[Family],
     responses: Mapping[BrokerId, Sequence[Holding] | None],
+    copies: Iterable[ExternalCopy],
     may_describe: MayDescribe,
 ) -> tuple[ErasureStatus, ...]:
     """Return the statuses; a broker without a response may hold the records of all erasures."""
-    holders: defaultdict[str, list[Holder]] = defaultdict(list)
+    held: defaultdict[tuple[BrokerId, str], list[Holding]] = defaultdict(list)
     for broker_id, response in responses.items():
-        held: defaultdict[str, list[Holding]] = defaultdict(list)
         async for holding in paced(response or ()):
-            held[holding.erasure_id].append(holding)
-        async for erasure in paced(erasures):
-            found = holders[erasure.erasure_id]
+            held[broker_id, holding.erasure_id].append(holding)
+    ordered = sorted(copies, key=lambda each: (each.kind.value, each.name))
+    statuses = []
+    async for family in paced(families):
+        holders = []
+        for broker_id, response in responses.items():
             if response is None:
-                found.append(Holder(kind=HolderKind.UNAVAILABLE_BROKER, broker_id=broker_id))
-            for holding in sorted(held[erasure.erasure_id], key=_rank)[:HOLDERS_PER_BROKER_MAX]:
-                found.append(_holder(broker_id, holding, may_describe))
-    statuses = [
-        _status(each, holders[each.erasure_id], may_describe) async for each in paced(erasures)
-    ]
+                holders.append(Holder(kind=HolderKind.UNAVAILABLE_BROKER, broker_id=broker_id))
+            found = [it for _, each in family.members for it in held[broker_id, each.erasure_id]]
+            listed = sorted(found, key=_rank)[:HOLDERS_PER_BROKER_MAX]
+            holders += (_holder(broker_id, each, may_describe) for each in listed)
+        behind, confirmed = await _copies_of(family, ordered)
+        statuses.append(_status(family.erasure, holders + behind, confirmed, may_describe))
     return tuple(statuses)
+
+
+async def _copies_of(
+    family: Family, copies: Sequence[ExternalCopy]
+) -> tuple[list[Holder], list[Holder]]:
+    """Return the copies that have yet to apply one of the erasures, and those that have done so."""
+    behind: list[Holder] = []
+    confirmed: list[Holder] = []
+    async for copy in paced(copies):
+        if numbers := [number for number, each in family.members if copy.needs(each)]:
+            holder = Holder(kind=HolderKind[copy.kind.name], broker_id=NO_BROKER, name=copy.name)
+            (confirmed if copy.erasures_applied > max(numbers) else behind).append(holder)
+    return behind[:LISTED_COPIES_MAX], confirmed[:LISTED_COPIES_MAX]
 
 
 def _rank(holding: Holding) -> tuple[bool, bool]:
@@ -58,7 +91,9 @@ def _holder(broker_id: BrokerId, holding: Holding, may_describe: MayDescribe) ->
     )
 
 
-def _status(erasure: Erasure, holders: list[Holder], may_describe: MayDescribe) -> ErasureStatus:
+def _status(
+    erasure: Erasure, holders: list[Holder], confirmed: list[Holder], may_describe: MayDescribe
+) -> ErasureStatus:
     shows_readers = erasure.knows_readers and all(
         may_describe(Resource(ResourceType.GROUP, group)) for group in erasure.readers
     )
@@ -66,7 +101,7 @@ def _status(erasure: Erasure, holders: list[Holder], may_describe: MayDescribe) 
         erasure_id=erasure.erasure_id,
         requested_at_ms=erasure.requested_at_ms,
         user=erasure.user,
-        topics=tuple(map(_erased_topic, erasure.named_topics)),
+        topics=tuple(_erased_topic(erasure, each) for each in erasure.named_topics),
         key_count=erasure.key_count,
         from_ms=erasure.from_ms,
         until_ms=erasure.until_ms,
@@ -74,14 +109,22 @@ def _status(erasure: Erasure, holders: list[Holder], may_describe: MayDescribe) 
         readers=erasure.readers if shows_readers else None,
         holders=tuple(holders),
         is_done=not holders,
+        confirmed_by=tuple(confirmed),
     )
 
 
-def _erased_topic(topic: TopicReach) -> ErasedTopic:
+def _erased_topic(erasure: Erasure, topic: TopicReach) -> ErasedTopic:
     offsets = tuple(
         OffsetRange(
             partition=each.partition, start_offset=each.start_offset, end_offset=each.end_offset
         )
         for each in topic.partitions
     )
-    return ErasedTopic(name=topic.name, topic_id=topic.topic_id, offsets=offsets)
+    selection = erasure.selection_of(topic)
+    return ErasedTopic(
+        name=topic.name,
+        topic_id=topic.topic_id,
+        offsets=offsets,
+        path=selection.field,
+        count=selection.count,
+    )

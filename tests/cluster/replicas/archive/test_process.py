@@ -9,7 +9,8 @@ import pytest
 from ottla.cluster.replicas.archive.cutting import ErasureJob
 from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
-from ottla.erasing.filter import PartitionErasures
+from ottla.erasing.decoding import StoredSchemas
+from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from ottla.runtime.idle_class import StarvedError
@@ -41,7 +42,9 @@ async def test_job_that_is_given_up_leaves_no_report_for_the_next(tmp_path):
 async def test_process_replaces_only_the_chunk_with_an_erased_record(tmp_path):
     job = job_for(tmp_path, [batch(key=b"ann"), batch(key=b"bob")])
     topic = TopicImage(topic_id=UUID(int=1), name="web", partitions=(partition(),), configs={})
-    erasures = PartitionErasures((erasure_of("e", topic, [b"ann"], end_offset=2),), UUID(int=1), 0)
+    erasures = PartitionErasures(
+        (erasure_of("e", topic, [b"ann"], end_offset=2),), UUID(int=1), 0, StoredSchemas()
+    )
     process, old, new = UploadProcess(str(tmp_path / "store"), gives_way=False), [], []
 
     try:

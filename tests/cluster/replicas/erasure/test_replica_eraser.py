@@ -7,7 +7,7 @@ import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished
 from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
-from ottla.erasing.filter import key_digests
+from ottla.erasing.digests import digests_of
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
@@ -109,7 +109,7 @@ async def test_erased_records_count_as_cached_until_the_caches_of_subscribers_ex
 
 async def test_records_of_an_erasure_that_arrives_during_a_pass_count_as_cached_too(world):
     first = await request(world, reach_of(await fill(world)), keys=[ADA])
-    later = replace(first, erasure_id="later", key_digests=key_digests([b"eve"], first.salt))
+    later = replace(first, erasure_id="later", key_digests=digests_of([b"eve"], first.salt))
     image, compactions = replace(world.image, erasures=(first, later)), CompactionsHere(world.disk)
     compactions.between = lambda _: world.metadata.publish(image)
     eraser = eraser_of(world, compactions)

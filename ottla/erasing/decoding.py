@@ -1,0 +1,100 @@
+"""Decodes keys and values with the schemas of the metadata, for erasures that select by a field."""
+
+import json
+from contextlib import suppress
+from functools import lru_cache
+from typing import Final, Literal, Self
+from uuid import UUID
+
+from msgspec import Struct, field
+
+from ottla.model.registry import Registry, SchemaContent
+from ottla.record.builder import Headers
+from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.formats import codec_for
+from ottla.schemas.codec.framing import SchemaId, frame_of
+from ottla.schemas.model import Reference, ResolvedSchema, Schema, resolve, schema_in
+
+CODECS_MAX: Final = 64
+"""The parsed schemas that a process keeps."""
+
+_JSON_STARTS: Final = ("{", "[", '"')
+"""Anything else is taken for plain text, so that the key ``1.10`` is not read as a number."""
+_ENVELOPE: Final = {"schema", "payload"}
+"""How Kafka Connect's JSON converter wraps a key or value if it includes schemas."""
+
+
+def plain_content(content: bytes | None) -> object:
+    """Return a key or value that is JSON; ``None`` if it is not."""
+    with suppress(ValueError, RecursionError):
+        text = (content or b"").decode("utf-8-sig").lstrip()
+        if text.startswith(_JSON_STARTS):
+            value = json.loads(text, strict=False)  # Unlike msgspec, it accepts NaN.
+            is_wrapped = isinstance(value, dict) and value.keys() == _ENVELOPE
+            return value["payload"] if is_wrapped else value
+    return None
+
+
+class StoredSchemas(Struct, frozen=True):
+    """The schemas of a registry, in a form that a child process can be sent."""
+
+    by_id: dict[int, SchemaContent] = field(default_factory=dict)
+    ids_by_guid: dict[UUID, int] = field(default_factory=dict)
+    referenced_ids: dict[str, dict[int, int]] = field(default_factory=dict)
+    """By subject and version."""
+
+    @classmethod
+    def of(cls, registry: Registry) -> Self:
+        """Return all schemas of a registry."""
+        return cls(
+            by_id=dict(registry.schemas.items()),
+            ids_by_guid={UUID(bytes=guid): min(ids) for guid, ids in registry.guids.items()},
+            referenced_ids={
+                name: {each.number: each.schema_id for each in registry.subject(name).versions}
+                for name in registry.importers
+            },
+        )
+
+    def resolved(self, schema_id: SchemaId) -> ResolvedSchema | None:
+        """Return a schema with its references; ``None`` if the registry does not have it."""
+        number = self.ids_by_guid.get(schema_id) if isinstance(schema_id, UUID) else schema_id
+        if (schema := self._schema(number)) is None:
+            return None
+        return ResolvedSchema(
+            schema, resolve(schema, self._referenced).dependencies, is_stored=True
+        )
+
+    def _referenced(self, reference: Reference) -> Schema | None:
+        return self._schema(self.referenced_ids.get(reference.subject, {}).get(reference.version))
+
+    def _schema(self, number: int | None) -> Schema | None:
+        content = None if number is None else self.by_id.get(number)
+        return None if content is None else schema_in(content)
+
+
+class ContentDecoder:
+    """A :data:`~ottla.erasing.origins.Decode`. The first use of a schema parses it."""
+
+    def __init__(self, schemas: StoredSchemas | Registry) -> None:
+        """A registry is read only if a record names a schema."""
+        self._schemas = schemas
+        self._codec_of = lru_cache(CODECS_MAX)(self._new_codec)
+
+    def __call__(
+        self, content: bytes | None, headers: Headers, part: Literal["key", "value"]
+    ) -> object:
+        """Raises :exc:`OttlaError` if the record's schema is known, but cannot be parsed here."""
+        frame = frame_of(content, headers, part)
+        if frame is not None and (codec := self._codec_of(frame.schema_id)) is not None:
+            with suppress(SchemaMismatchError):
+                return json.loads(codec.to_json(frame.body))
+        return plain_content(content)
+
+    def _new_codec(self, schema_id: SchemaId) -> Codec | None:
+        if isinstance(self._schemas, Registry):
+            self._schemas = StoredSchemas.of(self._schemas)
+        schema = self._schemas.resolved(schema_id)
+        return None if schema is None else _parsed(schema)
+
+
+_parsed: Final = lru_cache(CODECS_MAX)(codec_for)

@@ -1,0 +1,18 @@
+"""Recognises the topics whose records Ottla derives from others (:mod:`ottla.erasing.origins`)."""
+
+from collections.abc import Mapping
+from typing import Final
+
+_STATE_PREFIXES: Final = ("changelog__", "repartition__")
+_SET_ASIDE_PREFIXES: Final = ("late__", "unmatched__")
+
+
+def is_derived(name: str, configs: Mapping[str, str]) -> bool:
+    """Return whether the records of a topic with these settings may have origins."""
+    del configs
+    return name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES)
+
+
+def has_internal_keys(name: str) -> bool:
+    """Return whether a stream application chooses the topic's keys, which no user can name."""
+    return name.startswith(_STATE_PREFIXES)
