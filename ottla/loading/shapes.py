@@ -101,5 +101,7 @@ def _captured(content: bytes) -> Shape:
 @lru_cache(maxsize=_HEADERS_CACHED)
 def _declared(content: bytes) -> Shape:
     declaration = declared_types(content)
-    fields = declaration.fields.items() if declaration else ()
+    fields = list(declaration.fields.items() if declaration else ())
+    if declaration and declaration.is_partial:  # a string shows its type, and widens no column
+        fields = [each for each in fields if each[1] not in ("text", ["text"])]
     return Shape(columns=tuple(Field(0, name, type_of_declared(each)) for name, each in fields))

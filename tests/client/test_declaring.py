@@ -1,8 +1,10 @@
 """A producer names the types that a value's JSON hides, and changes none of its bytes."""
 
 import json
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from typing import Any
 
 import pydantic
 import pytest
@@ -17,6 +19,15 @@ class Parcel(pydantic.BaseModel):
     label: bytes  # pydantic writes it as text, not as base64
 
 
+@dataclass
+class Install:
+    version: str | None
+    note: Any = "7"
+    labels: dict[str, str] = field(default_factory=dict)
+    earlier: list[Install] = field(default_factory=list)
+    on: date | None = None
+
+
 @pytest.mark.parametrize(
     ("value", "declared"),
     [
@@ -24,6 +35,12 @@ class Parcel(pydantic.BaseModel):
         ({"days": [None, date.min], "mixed": [date.min, "a"]}, {"days": ["date"]}),
         ({"items": [{"x": None}, {"x": Decimal(1)}]}, {"items": [{"x": "decimal"}]}),
         (Parcel(Price=Decimal(1), label=b"a"), {"Price": "decimal"}),
+        (Install("3.10"), {"version": "text"}),
+        ({"n": "1", "all": [Install("3.10")]}, {"all": [{"version": "text"}]}),
+        (
+            Install(None, labels={"zip": "10115"}, earlier=[Install("3.9", on=date.min)]),
+            {"labels": {"zip": "text"}, "earlier": [{"version": "text", "on": "date"}]},
+        ),
     ],
 )
 def test_header_has_the_hidden_types(value, declared):
