@@ -74,6 +74,15 @@ class TransactionsServicer(transactions_pb2_grpc.TransactionsServicer):
                 coverage=coverage_of(found),
             )
 
+    async def ListCommits(
+        self, request: transactions_pb2.ListCommitsRequest, context: Context
+    ) -> transactions_pb2.ListCommitsResponse:
+        async with self._calls.call("ListCommits", context):
+            found = await self._transactions.list_commits(frozenset(request.topics))
+            return transactions_pb2.ListCommitsResponse(
+                producer_ids=found.entries, coverage=coverage_of(found)
+            )
+
     async def Describe(
         self, request: transactions_pb2.DescribeTransactionRequest, context: Context
     ) -> transactions_pb2.TransactionDescription:

@@ -2,7 +2,7 @@
 
 The extra ``tables`` installs what this package needs. Read its source in this order:
 
-* A read: ``reading.py``, ``topic.py``, ``decoding.py`` and ``evidence.py``.
+* A read: ``reading.py``, ``topic.py``, ``cut.py``, ``decoding.py`` and ``evidence.py``.
 * A query: ``querying.py``, ``planning.py``, ``coercion.py`` (what a column means),
   ``expressions.py`` and ``rewriting.py`` (where that applies).
 """

@@ -12,12 +12,13 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.logs import Logs
 from ottla.client.admin.raw_fetch import fetch_raw
 from ottla.client.admin.session import session_of
 from ottla.client.backoff import Retries
@@ -144,12 +145,27 @@ class Cluster(BlockingClient):
         self, name: str, numbers: Iterable[int], question: int, *, is_committed: bool = True
     ) -> dict[int, int]:
         """Look up an offset in each partition; -1 if no record is as new as a timestamp."""
+        partitions = [TopicPartition(name, each) for each in numbers]
+        found = await self.offsets_of(partitions, question, is_committed=is_committed)
+        return {each.partition: offset for each, offset in found.items()}
+
+    async def offsets_of(
+        self, partitions: Iterable[TopicPartition], question: int, *, is_committed: bool = True
+    ) -> dict[TopicPartition, int]:
+        """Like :meth:`offsets`, for the partitions of any topics."""
         session = self.session
         lookup = OffsetLookup(
             session.connections, session.metadata, session.settings, read_committed=is_committed
         )
-        found = await lookup.find({TopicPartition(name, each): question for each in numbers})
-        return {partition.partition: each.offset for partition, each in found.items()}
+        found = await lookup.find(dict.fromkeys(partitions, question))
+        return {partition: each.offset for partition, each in found.items()}
+
+    async def counts(self, name: str, ranges: Mapping[int, range]) -> dict[int, int]:
+        """Count the stored records of each partition whose leader does so in time."""
+        logs = Logs(self.admin, await self.admin.describe_topics([name]))
+        requested = {TopicPartition(name, number): each for number, each in ranges.items()}
+        found = await logs.count(requested, with_aborted=True)
+        return {each.partition: count.records for each, count in found.items() if count.is_exact}
 
     async def versions(self, topic: str, schema_id: SchemaId) -> list[ResolvedSchema]:
         """Return a value's schema, and then its newer versions."""
@@ -194,10 +210,11 @@ class Log:
         self._leader: PartitionLeader | None = None
         self._end_epoch: int | None = None
 
-    async def fetch(self, offset: int, size_bytes: int) -> Fetched:
-        """Return committed batches. Waits through elections, and for the archive."""
+    async def fetch(self, offset: int, size_bytes: int, *, is_committed: bool = True) -> Fetched:
+        """Return batches. Waits through elections, and for the archive."""
         return await self._at_leader(
-            offset, lambda leader: self._fetch(leader, offset, size_bytes, is_committed=True)
+            offset,
+            lambda leader: self._fetch(leader, offset, size_bytes, is_committed=is_committed),
         )
 
     async def epoch_before(self, offset: int) -> int | None:
@@ -275,9 +292,11 @@ class Log:
             return None
         return header.partition_leader_epoch
 
-    async def _offset(self, question: int) -> int:
-        topic, number = self.partition
-        return (await self._cluster.offsets(topic, [number], question))[number]
+    async def _offset(self, question: int, *, is_committed: bool = True) -> int:
+        found = await self._cluster.offsets_of(
+            [self.partition], question, is_committed=is_committed
+        )
+        return found[self.partition]
 
     async def _fetch(
         self, leader: PartitionLeader, offset: int, size_bytes: int, *, is_committed: bool
@@ -297,7 +316,7 @@ class Log:
         )
         if found.next_offset > offset:
             return Fetched(bytes(batches), found.next_offset, found.last_stable_offset)
-        if await self._offset(LATEST) <= offset:
+        if await self._offset(LATEST, is_committed=is_committed) <= offset:
             raise self.truncated(self.end)
         raise OffsetNotAvailableError(
             "the broker sent no records in time; if they are archived, check the object store, or "

@@ -37,6 +37,9 @@ class Position(msgspec.Struct, omit_defaults=True):
     marks: list[Mark | None]
     kept: Kept | None = None
     """Only if the topic is known to be compacted."""
+    ahead: dict[int, dict[int, int]] = {}
+    """By partition and producer id: an offset after the mark, below which the producer's
+    transactions were read too, because they had records before the marks of other partitions."""
 
     def __str__(self) -> str:
         return msgspec.json.encode(self).decode()

@@ -30,7 +30,15 @@ from ottla.tables.reading import SKIPPED, TABLE_BYTES_MAX, collected, log_note, 
 from ottla.tables.results import distinct_names, with_json
 from ottla.tables.statements import statement_of
 from ottla.tables.syntax import Syntax
-from ottla.tables.topic import RestartError, Selection, Topic, check_types, restart_for, restarting
+from ottla.tables.topic import (
+    RestartError,
+    Selection,
+    Topic,
+    check_types,
+    open_topics,
+    restart_for,
+    restarting,
+)
 
 RESULT_BATCH_ROWS: Final = 20_000
 
@@ -102,9 +110,7 @@ def run_query[T](
         if not statement.has_tree:  # it cannot be rewritten
             selection = replace(selection, typed=True)
         told = selection.type_names()
-        topics = [
-            Topic(cluster, name, selection, advance, statement.columns) for name in statement.topics
-        ]
+        topics = open_topics(cluster, statement.topics, selection, advance, statement.columns)
         check_types(topics, told)
         planner = Planner(syntax, statement, topics, parameters)
         thread = stack.enter_context(ThreadPoolExecutor(1, "ottla-sql"))

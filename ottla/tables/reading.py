@@ -21,7 +21,7 @@ from ottla.tables.cluster import Cluster
 from ottla.tables.column_types import NULL, fields_of
 from ottla.tables.decoding import OnError
 from ottla.tables.errors import TableError
-from ottla.tables.topic import RestartError, Selection, Topic, check_types, restarting
+from ottla.tables.topic import RestartError, Selection, Topic, check_types, open_topics, restarting
 
 type Time = str | int | datetime | timedelta
 
@@ -208,7 +208,7 @@ def _opened(
         raise TableError(f"limit is {limit!r}; specify a number of rows")
     with ExitStack() as undo:
         cluster = undo.enter_context(Cluster(settings))
-        source = Topic(cluster, topic, selection, columns=columns or ())
+        (source,) = open_topics(cluster, [topic], selection, columns=columns or ())
         known = source.decoder.columns.keys()
         is_open = not known >= set(columns or ()) or source.doubts(columns or known)
         if selection.infer_all or is_open:

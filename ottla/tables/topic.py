@@ -2,8 +2,8 @@
 
 With ``latest``, conditions apply after the latest record of each key is chosen. So a partition is
 always read to its end, but may be read from a later start. Compaction can remove a record during
-the read because of one beyond that end. So if offsets were missing, the read goes on until it has
-caught up with the partition.
+the read because of one beyond that end. If the partition has lost records since the read began,
+the read therefore goes on until it has caught up, or fails if that could divide a transaction.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -28,6 +28,7 @@ from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
 from ottla.model.wording import counted, named
+from ottla.record.batch import split_batches
 from ottla.record.tabular import (
     DELETED,
     ERROR,
@@ -41,6 +42,7 @@ from ottla.record.tabular import (
 )
 from ottla.tables.batches import EPOCH, TIME, raw_tables
 from ottla.tables.cluster import Cluster, Fetched, Log
+from ottla.tables.cut import End, Filter, take_cut
 from ottla.tables.decoding import Decoder, OnError, column_name
 from ottla.tables.deletions import Deletions
 from ottla.tables.errors import ColumnMismatchError, TableError, raise_doubts
@@ -86,6 +88,17 @@ class Selection(Struct, kw_only=True):
         """For a result's schema: whether its text may be numbers, and must not be declared text."""
         return {} if self.typed or self.schema is not None else {UNTYPED: b"true"}
 
+    def numbers(self, topic: str, count: int) -> list[int]:
+        """Return the selected partitions of a topic that has so many; raises :exc:`TableError`."""
+        chosen = self.partitions
+        if chosen is None:
+            chosen = self.offsets if isinstance(self.offsets, Mapping) else range(count)
+        if unknown := [repr(each) for each in chosen if each not in range(count)]:
+            raise TableError(
+                f"topic {topic!r} has no partition {named(unknown)}; use 0 to {count - 1}"
+            )
+        return sorted(set(map(int, chosen)))
+
     def type_names(self) -> dict[str, str]:
         """Return the specified types by column; raises :exc:`TableError`."""
         if not isinstance(told := self.types or {}, Mapping):
@@ -93,6 +106,16 @@ class Selection(Struct, kw_only=True):
         if told and self.schema is not None:
             raise TableError("schema already has the type of every column; omit types or schema")
         return {column: type_name(column, given) for column, given in told.items()}
+
+
+class Extent(NamedTuple):
+    """A topic as it was when the read began."""
+
+    topic_id: bytes
+    partitions: int
+    ends: Mapping[int, End]
+    """Of the selected partitions."""
+    began_ms: int
 
 
 class RestartError(Exception):
@@ -130,12 +153,12 @@ class Topic:
         self,
         cluster: Cluster,
         name: str,
+        extent: Extent,
         selection: Selection,
-        advance: Callable[[int, int], None] = lambda *_: None,
-        columns: Collection[str] = (),
+        *,
+        advance: Callable[[int, int], None],
+        columns: Collection[str],
     ) -> None:
-        if selection.on_error not in ("fail", "keep", "skip"):
-            raise TableError(f"on_error is {selection.on_error!r}; use 'fail', 'keep' or 'skip'")
         self.name, self.selection = name, selection
         self.skipped = 0
         self.natural = NaturalTypes(name, selection.type_names(), is_typed=selection.typed)
@@ -145,16 +168,12 @@ class Topic:
         """The part of the sample that no later record replaces."""
         self._fully_watched: set[Path] | None = None
         self._cluster, self._advance, self._restarts = cluster, advance, 0
-        began_ms = time.time_ns() // 1_000_000
-        leaders = cluster.run(cluster.topic, name)
-        self._id, count = leaders.topic_id, len(leaders.partitions)
-        numbers = self._numbers(count)
-        self._written = cluster.run(
-            partial(cluster.offsets, is_committed=False), name, numbers, LATEST
-        )
-        starts, ends = (cluster.run(cluster.offsets, name, numbers, q) for q in (EARLIEST, LATEST))
+        self._id, count, self._ends, began_ms = extent
+        numbers = list(self._ends)
+        starts = cluster.run(cluster.offsets, name, numbers, EARLIEST)
         self._logs = {
-            n: Log(cluster, TopicPartition(name, n), self._id, starts[n], ends[n]) for n in numbers
+            n: Log(cluster, TopicPartition(name, n), self._id, starts[n], end.offset)
+            for n, end in self._ends.items()
         }
         retention_ms = cluster.run(cluster.tombstone_retention_ms, name, selection.latest)
         self._is_latest = retention_ms is not None if selection.latest is None else selection.latest
@@ -163,7 +182,9 @@ class Topic:
         before = None if after is None else position_in(after, name, self._id, count)
         self._marks: list[Mark | None] = [None] * count if before is None else list(before.marks)
         self._deletions = Deletions(before, retention_ms, now_ms=began_ms)
+        self._plan_tails(before)
         self.ranges = self.since({n: self._range(n) for n in numbers}, selection.since_ms)
+        self._counts = cluster.run(cluster.counts, name, self.ranges) if self._is_latest else {}
         for number, offsets in self.ranges.items():
             if (mark := self._marks[number]) is None or mark.offset != offsets.start:
                 self._marks[number] = Mark(offsets.start)
@@ -200,7 +221,15 @@ class Topic:
             mark and mark.offset >= self._logs[n].end for n, mark in enumerate(self._marks)
         )
         kept = self._deletions.kept(is_complete=is_complete)
-        return str(Position(self.name, self._id.hex(), self._marks, kept))
+        marks, ahead = list(self._marks), {}
+        for number, mark in enumerate(self._marks):
+            offsets = list(self._ahead.get(number, {}).items())
+            if mark and (stable := self._stable_marks.get(number)) and mark.offset > stable.offset:
+                offsets += self._ends[number].ahead(mark.offset).items()
+                marks[number] = mark = stable  # noqa: PLW2901 -- the next read begins there
+            if later := sorted(each for each in offsets if mark and each[1] > mark.offset):
+                ahead[number] = dict(later)
+        return str(Position(self.name, self._id.hex(), marks, kept, ahead))
 
     def schema(self, requested: Collection[str] = ()) -> pa.Schema:
         """Return the usual columns, and those that are ``requested``."""
@@ -220,7 +249,8 @@ class Topic:
         """Start each range no earlier than the partition's first record of that time or later."""
         if not since_ms or since_ms < 0:
             return dict(ranges)
-        found = self._cluster.run(self._cluster.offsets, self.name, list(ranges), since_ms)
+        lookup = partial(self._cluster.offsets, is_committed=False)
+        found = self._cluster.run(lookup, self.name, list(ranges), since_ms)
         return {
             n: range(r.stop if found[n] < 0 else min(r.stop, max(r.start, found[n])), r.stop)
             for n, r in ranges.items()
@@ -287,9 +317,9 @@ class Topic:
         """Return what a reader must know that puts no value in doubt."""
         notes = []
         hidden = {
-            str(log.partition): self._written[number] - log.end
+            str(log.partition): self._ends[number].hidden
             for number, log in self._logs.items()
-            if self.ranges[number].stop == log.end < self._written[number]
+            if self.ranges[number].stop == log.end and self._ends[number].hidden
         }
         if hidden:
             notes.append(
@@ -330,15 +360,17 @@ class Topic:
 
     # --- Planning ---
 
-    def _numbers(self, count: int) -> list[int]:
-        chosen, offsets = self.selection.partitions, self.selection.offsets
-        if chosen is None:
-            chosen = offsets if isinstance(offsets, Mapping) else range(count)
-        if unknown := [repr(each) for each in chosen if each not in range(count)]:
-            raise TableError(
-                f"topic {self.name!r} has no partition {named(unknown)}; use 0 to {count - 1}"
-            )
-        return sorted(set(map(int, chosen)))
+    def _plan_tails(self, before: Position | None) -> None:
+        """Prepare for the transactions that this read or the last has after the stable offsets."""
+        self._ahead = {} if before is None else before.ahead
+        self._stable_marks = {
+            n: Mark(end.stable, self._cluster.run(self._logs[n].epoch_before, end.stable))
+            for n, end in self._ends.items()
+            if end.commits
+        }
+        # A record that was read ahead may still be the latest of its key.
+        omitted = {} if self._is_latest else self._ahead
+        self._filters = {n: Filter(end, omitted.get(n, {})) for n, end in self._ends.items()}
 
     def _range(self, number: int) -> range:
         log, mark, offsets = self._logs[number], self._marks[number], self.selection.offsets
@@ -349,7 +381,7 @@ class Topic:
             raise TableError(f"offsets is {offsets!r}; use range(100, 200), or one per partition")
         starts = [] if chosen is None else [chosen.start]
         if mark is not None:
-            if mark.offset > log.end:
+            if mark.offset > self._ends[number].stable:
                 raise log.truncated(mark.offset)
             if mark.epoch is not None:
                 epoch = self._cluster.run(log.epoch_before, mark.offset)
@@ -503,23 +535,30 @@ class Topic:
 
     def _raw(self, log: Log, offsets: range, size_bytes: int = FETCH_BYTES) -> Iterator[pa.Table]:
         offset = offsets.start
+        stable = self._ends[log.partition.partition].stable
+
+        def fetch(start: int) -> Future[Fetched]:
+            call = partial(log.fetch, is_committed=start < stable)
+            return self._cluster.submit(call, start, size_bytes)
+
         ahead: Future[Fetched] | None = None
         while offset < offsets.stop:
-            fetched = (ahead or self._cluster.submit(log.fetch, offset, size_bytes)).result()
+            fetched = (ahead or fetch(offset)).result()
             if size_bytes == FETCH_BYTES and fetched.next_offset < offsets.stop:
-                ahead = self._cluster.submit(log.fetch, fetched.next_offset, size_bytes)
+                ahead = fetch(fetched.next_offset)
             yield from self._records(log, fetched, range(offset, offsets.stop))
             offset = fetched.next_offset
 
     def _records(self, log: Log, fetched: Fetched, offsets: range) -> Iterator[pa.Table]:
         self._advance(0, len(fetched.content))
+        selected = self._filters[log.partition.partition].apply
         try:
             self._deletions.check(log.partition, offsets.start, fetched.content)
             for table in raw_tables(fetched.content):
                 first, stop = table[OFFSET].to_numpy().searchsorted([offsets.start, offsets.stop])
-                if first < stop:
-                    self._advance(int(stop - first), 0)
-                    yield self._completed(table[first:stop], log)
+                if first < stop and len(raw := selected(table[first:stop], fetched.content)):
+                    self._advance(len(raw), 0)
+                    yield self._completed(raw, log)
         except (CorruptMessageError, InvalidRecordError) as error:
             raise type(error)(
                 f"{log.partition} is damaged between offsets {offsets.start} and "
@@ -545,10 +584,18 @@ class Topic:
                 return
             topic, number = log.partition
             stable = self._cluster.run(self._cluster.offsets, topic, [number], LATEST)[number]
+            if end >= stable or (was_compacted := self._was_compacted(number)) is False:
+                return
             for _ in range(CATCH_UP_FETCHES_MAX):
                 if end >= stable:
                     return
                 fetched = self._cluster.run(log.fetch, end, FETCH_BYTES)
+                has_commits = any(b.header.is_transactional for b in split_batches(fetched.content))
+                if self._ends[number].commits or (was_compacted and has_commits):
+                    raise TableError(
+                        f"{log.partition} was compacted during the read, so the table might have "
+                        "a part of a transaction; retry"
+                    )
                 yield from self._records(log, fetched, range(end, fetched.next_offset))
                 end, stable = fetched.next_offset, fetched.stable_offset
             raise TableError(f"{log.partition} grows faster than it is read; retry")
@@ -562,6 +609,39 @@ class Topic:
         first = list(islice(latest, 1))  # this reads the whole history, and so finds its end
         end = end if offsets.stop == log.end else offsets.stop
         return map(selected, chain(first, latest)), end
+
+    def _was_compacted(self, number: int) -> bool | None:
+        """Return whether records were removed since the read began, if that is known."""
+        if number not in self._counts:
+            return None
+        counts = self._cluster.run(self._cluster.counts, self.name, {number: self.ranges[number]})
+        return counts[number] != self._counts[number] if counts else None
+
+
+def open_topics(
+    cluster: Cluster,
+    names: Sequence[str],
+    selection: Selection,
+    advance: Callable[[int, int], None] = lambda *_: None,
+    columns: Collection[str] = (),
+) -> list[Topic]:
+    """Begin to read topics, with one cut for all of them."""
+    if selection.on_error not in ("fail", "keep", "skip"):
+        raise TableError(f"on_error is {selection.on_error!r}; use 'fail', 'keep' or 'skip'")
+    began_ms = time.time_ns() // 1_000_000
+    found = {name: cluster.run(cluster.topic, name) for name in names}
+    topic_ids = {
+        TopicPartition(name, number): leaders.topic_id
+        for name, leaders in found.items()
+        for number in selection.numbers(name, len(leaders.partitions))
+    }
+    cut = cluster.run(take_cut, cluster, topic_ids)
+    topics = []
+    for name, leaders in found.items():
+        ends = {each.partition: end for each, end in cut.items() if each.topic == name}
+        extent = Extent(leaders.topic_id, len(leaders.partitions), ends, began_ms)
+        topics.append(Topic(cluster, name, extent, selection, advance=advance, columns=columns))
+    return topics
 
 
 def check_types(topics: Collection[Topic], told: Collection[str]) -> None:

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import groups_pb2 as ottla_dot_v1_dot_groups__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bottla/v1/transactions.proto\x12\x08ottla.v1\x1a\x15ottla/v1/groups.proto\"=\n!FindTransactionCoordinatorRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\"D\n\x15TransactionalProducer\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\"\x82\x01\n InitTransactionalProducerRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x12\n\ntimeout_ms\x18\x02 \x01(\x05\x12\x30\n\x07\x63urrent\x18\x03 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\"t\n\x15\x45ndTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\x0e\n\x06\x63ommit\x18\x03 \x01(\x08\"R\n\x12TransactionListing\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\r\n\x05state\x18\x03 \x01(\t\"A\n\x17ListTransactionsRequest\x12\x0e\n\x06states\x18\x01 \x03(\t\x12\x16\n\x0elonger_than_ms\x18\x02 \x01(\x03\"x\n\x18ListTransactionsResponse\x12\x32\n\x0ctransactions\x18\x01 \x03(\x0b\x32\x1c.ottla.v1.TransactionListing\x12(\n\x08\x63overage\x18\x02 \x01(\x0b\x32\x16.ottla.v1.ListCoverage\"6\n\x1a\x44\x65scribeTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\"\x8e\x02\n\x16TransactionDescription\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\r\n\x05state\x18\x03 \x01(\t\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x05\x12\x15\n\rstarted_at_ms\x18\x05 \x01(\x03\x12>\n\npartitions\x18\x06 \x03(\x0b\x32*.ottla.v1.TransactionDescription.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"}\n\x17\x41\x62ortTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\x15\n\rstarted_at_ms\x18\x03 \x01(\x03\"\x1a\n\x18\x41\x62ortTransactionResponse2\x8a\x04\n\x0cTransactions\x12\x61\n\x0f\x46indCoordinator\x12+.ottla.v1.FindTransactionCoordinatorRequest\x1a!.ottla.v1.FindCoordinatorResponse\x12[\n\x0cInitProducer\x12*.ottla.v1.InitTransactionalProducerRequest\x1a\x1f.ottla.v1.TransactionalProducer\x12G\n\x03\x45nd\x12\x1f.ottla.v1.EndTransactionRequest\x1a\x1f.ottla.v1.TransactionalProducer\x12M\n\x04List\x12!.ottla.v1.ListTransactionsRequest\x1a\".ottla.v1.ListTransactionsResponse\x12R\n\x08\x44\x65scribe\x12$.ottla.v1.DescribeTransactionRequest\x1a .ottla.v1.TransactionDescription\x12N\n\x05\x41\x62ort\x12!.ottla.v1.AbortTransactionRequest\x1a\".ottla.v1.AbortTransactionResponseB<\n\x08ottla.v1B\x11TransactionsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bottla/v1/transactions.proto\x12\x08ottla.v1\x1a\x15ottla/v1/groups.proto\"=\n!FindTransactionCoordinatorRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\"D\n\x15TransactionalProducer\x12\x13\n\x0bproducer_id\x18\x01 \x01(\x03\x12\x16\n\x0eproducer_epoch\x18\x02 \x01(\x05\"\x82\x01\n InitTransactionalProducerRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x12\n\ntimeout_ms\x18\x02 \x01(\x05\x12\x30\n\x07\x63urrent\x18\x03 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\"t\n\x15\x45ndTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\x0e\n\x06\x63ommit\x18\x03 \x01(\x08\"R\n\x12TransactionListing\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x13\n\x0bproducer_id\x18\x02 \x01(\x03\x12\r\n\x05state\x18\x03 \x01(\t\"A\n\x17ListTransactionsRequest\x12\x0e\n\x06states\x18\x01 \x03(\t\x12\x16\n\x0elonger_than_ms\x18\x02 \x01(\x03\"x\n\x18ListTransactionsResponse\x12\x32\n\x0ctransactions\x18\x01 \x03(\x0b\x32\x1c.ottla.v1.TransactionListing\x12(\n\x08\x63overage\x18\x02 \x01(\x0b\x32\x16.ottla.v1.ListCoverage\"$\n\x12ListCommitsRequest\x12\x0e\n\x06topics\x18\x01 \x03(\t\"U\n\x13ListCommitsResponse\x12\x14\n\x0cproducer_ids\x18\x01 \x03(\x03\x12(\n\x08\x63overage\x18\x02 \x01(\x0b\x32\x16.ottla.v1.ListCoverage\"6\n\x1a\x44\x65scribeTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\"\x8e\x02\n\x16TransactionDescription\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\r\n\x05state\x18\x03 \x01(\t\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x05\x12\x15\n\rstarted_at_ms\x18\x05 \x01(\x03\x12>\n\npartitions\x18\x06 \x03(\x0b\x32*.ottla.v1.TransactionDescription.Partition\x1a-\n\tPartition\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x11\n\tpartition\x18\x02 \x01(\x05\"}\n\x17\x41\x62ortTransactionRequest\x12\x18\n\x10transactional_id\x18\x01 \x01(\t\x12\x31\n\x08producer\x18\x02 \x01(\x0b\x32\x1f.ottla.v1.TransactionalProducer\x12\x15\n\rstarted_at_ms\x18\x03 \x01(\x03\"\x1a\n\x18\x41\x62ortTransactionResponse2\xd6\x04\n\x0cTransactions\x12\x61\n\x0f\x46indCoordinator\x12+.ottla.v1.FindTransactionCoordinatorRequest\x1a!.ottla.v1.FindCoordinatorResponse\x12[\n\x0cInitProducer\x12*.ottla.v1.InitTransactionalProducerRequest\x1a\x1f.ottla.v1.TransactionalProducer\x12G\n\x03\x45nd\x12\x1f.ottla.v1.EndTransactionRequest\x1a\x1f.ottla.v1.TransactionalProducer\x12M\n\x04List\x12!.ottla.v1.ListTransactionsRequest\x1a\".ottla.v1.ListTransactionsResponse\x12J\n\x0bListCommits\x12\x1c.ottla.v1.ListCommitsRequest\x1a\x1d.ottla.v1.ListCommitsResponse\x12R\n\x08\x44\x65scribe\x12$.ottla.v1.DescribeTransactionRequest\x1a .ottla.v1.TransactionDescription\x12N\n\x05\x41\x62ort\x12!.ottla.v1.AbortTransactionRequest\x1a\".ottla.v1.AbortTransactionResponseB<\n\x08ottla.v1B\x11TransactionsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,16 +38,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTTRANSACTIONSREQUEST']._serialized_end=597
   _globals['_LISTTRANSACTIONSRESPONSE']._serialized_start=599
   _globals['_LISTTRANSACTIONSRESPONSE']._serialized_end=719
-  _globals['_DESCRIBETRANSACTIONREQUEST']._serialized_start=721
-  _globals['_DESCRIBETRANSACTIONREQUEST']._serialized_end=775
-  _globals['_TRANSACTIONDESCRIPTION']._serialized_start=778
-  _globals['_TRANSACTIONDESCRIPTION']._serialized_end=1048
-  _globals['_TRANSACTIONDESCRIPTION_PARTITION']._serialized_start=1003
-  _globals['_TRANSACTIONDESCRIPTION_PARTITION']._serialized_end=1048
-  _globals['_ABORTTRANSACTIONREQUEST']._serialized_start=1050
-  _globals['_ABORTTRANSACTIONREQUEST']._serialized_end=1175
-  _globals['_ABORTTRANSACTIONRESPONSE']._serialized_start=1177
-  _globals['_ABORTTRANSACTIONRESPONSE']._serialized_end=1203
-  _globals['_TRANSACTIONS']._serialized_start=1206
-  _globals['_TRANSACTIONS']._serialized_end=1728
+  _globals['_LISTCOMMITSREQUEST']._serialized_start=721
+  _globals['_LISTCOMMITSREQUEST']._serialized_end=757
+  _globals['_LISTCOMMITSRESPONSE']._serialized_start=759
+  _globals['_LISTCOMMITSRESPONSE']._serialized_end=844
+  _globals['_DESCRIBETRANSACTIONREQUEST']._serialized_start=846
+  _globals['_DESCRIBETRANSACTIONREQUEST']._serialized_end=900
+  _globals['_TRANSACTIONDESCRIPTION']._serialized_start=903
+  _globals['_TRANSACTIONDESCRIPTION']._serialized_end=1173
+  _globals['_TRANSACTIONDESCRIPTION_PARTITION']._serialized_start=1128
+  _globals['_TRANSACTIONDESCRIPTION_PARTITION']._serialized_end=1173
+  _globals['_ABORTTRANSACTIONREQUEST']._serialized_start=1175
+  _globals['_ABORTTRANSACTIONREQUEST']._serialized_end=1300
+  _globals['_ABORTTRANSACTIONRESPONSE']._serialized_start=1302
+  _globals['_ABORTTRANSACTIONRESPONSE']._serialized_end=1328
+  _globals['_TRANSACTIONS']._serialized_start=1331
+  _globals['_TRANSACTIONS']._serialized_end=1929
 # @@protoc_insertion_point(module_scope)

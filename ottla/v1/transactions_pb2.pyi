@@ -67,6 +67,20 @@ class ListTransactionsResponse(_message.Message):
     coverage: _groups_pb2.ListCoverage
     def __init__(self, transactions: _Optional[_Iterable[_Union[TransactionListing, _Mapping]]] = ..., coverage: _Optional[_Union[_groups_pb2.ListCoverage, _Mapping]] = ...) -> None: ...
 
+class ListCommitsRequest(_message.Message):
+    __slots__ = ("topics",)
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, topics: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListCommitsResponse(_message.Message):
+    __slots__ = ("producer_ids", "coverage")
+    PRODUCER_IDS_FIELD_NUMBER: _ClassVar[int]
+    COVERAGE_FIELD_NUMBER: _ClassVar[int]
+    producer_ids: _containers.RepeatedScalarFieldContainer[int]
+    coverage: _groups_pb2.ListCoverage
+    def __init__(self, producer_ids: _Optional[_Iterable[int]] = ..., coverage: _Optional[_Union[_groups_pb2.ListCoverage, _Mapping]] = ...) -> None: ...
+
 class DescribeTransactionRequest(_message.Message):
     __slots__ = ("transactional_id",)
     TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]

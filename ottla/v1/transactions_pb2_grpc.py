@@ -51,6 +51,11 @@ class TransactionsStub:
                 request_serializer=ottla_dot_v1_dot_transactions__pb2.ListTransactionsRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_transactions__pb2.ListTransactionsResponse.FromString,
                 _registered_method=True)
+        self.ListCommits = channel.unary_unary(
+                '/ottla.v1.Transactions/ListCommits',
+                request_serializer=ottla_dot_v1_dot_transactions__pb2.ListCommitsRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_transactions__pb2.ListCommitsResponse.FromString,
+                _registered_method=True)
         self.Describe = channel.unary_unary(
                 '/ottla.v1.Transactions/Describe',
                 request_serializer=ottla_dot_v1_dot_transactions__pb2.DescribeTransactionRequest.SerializeToString,
@@ -107,6 +112,15 @@ class TransactionsServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListCommits(self, request, context):
+        """The producers of this broker's coordinators whose commits still lack markers. A reader of
+        several partitions awaits those, or it could see a part of a transaction. Needs read on the
+        topics. Call every broker.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Describe(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -142,6 +156,11 @@ def add_TransactionsServicer_to_server(servicer, server):
                     servicer.List,
                     request_deserializer=ottla_dot_v1_dot_transactions__pb2.ListTransactionsRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_transactions__pb2.ListTransactionsResponse.SerializeToString,
+            ),
+            'ListCommits': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListCommits,
+                    request_deserializer=ottla_dot_v1_dot_transactions__pb2.ListCommitsRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_transactions__pb2.ListCommitsResponse.SerializeToString,
             ),
             'Describe': grpc.unary_unary_rpc_method_handler(
                     servicer.Describe,
@@ -277,6 +296,33 @@ class Transactions:
             '/ottla.v1.Transactions/List',
             ottla_dot_v1_dot_transactions__pb2.ListTransactionsRequest.SerializeToString,
             ottla_dot_v1_dot_transactions__pb2.ListTransactionsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListCommits(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Transactions/ListCommits',
+            ottla_dot_v1_dot_transactions__pb2.ListCommitsRequest.SerializeToString,
+            ottla_dot_v1_dot_transactions__pb2.ListCommitsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -55,6 +55,11 @@ class TransactionsStub:
     """The outcome is decided and replicated when this returns. Repeating the request is safe."""
     List: _grpc.UnaryUnaryMultiCallable[_transactions_pb2.ListTransactionsRequest, _transactions_pb2.ListTransactionsResponse]
     """The transactional ids that this broker coordinates. Call every broker to list all of them."""
+    ListCommits: _grpc.UnaryUnaryMultiCallable[_transactions_pb2.ListCommitsRequest, _transactions_pb2.ListCommitsResponse]
+    """The producers of this broker's coordinators whose commits still lack markers. A reader of
+    several partitions awaits those, or it could see a part of a transaction. Needs read on the
+    topics. Call every broker.
+    """
     Describe: _grpc.UnaryUnaryMultiCallable[_transactions_pb2.DescribeTransactionRequest, _transactions_pb2.TransactionDescription]
     Abort: _grpc.UnaryUnaryMultiCallable[_transactions_pb2.AbortTransactionRequest, _transactions_pb2.AbortTransactionResponse]
     """For operators: abort the open transaction of an id, and fence its producer."""
@@ -85,6 +90,11 @@ class TransactionsAsyncStub(TransactionsStub):
     """The outcome is decided and replicated when this returns. Repeating the request is safe."""
     List: _aio.UnaryUnaryMultiCallable[_transactions_pb2.ListTransactionsRequest, _transactions_pb2.ListTransactionsResponse]  # type: ignore[assignment]
     """The transactional ids that this broker coordinates. Call every broker to list all of them."""
+    ListCommits: _aio.UnaryUnaryMultiCallable[_transactions_pb2.ListCommitsRequest, _transactions_pb2.ListCommitsResponse]  # type: ignore[assignment]
+    """The producers of this broker's coordinators whose commits still lack markers. A reader of
+    several partitions awaits those, or it could see a part of a transaction. Needs read on the
+    topics. Call every broker.
+    """
     Describe: _aio.UnaryUnaryMultiCallable[_transactions_pb2.DescribeTransactionRequest, _transactions_pb2.TransactionDescription]  # type: ignore[assignment]
     Abort: _aio.UnaryUnaryMultiCallable[_transactions_pb2.AbortTransactionRequest, _transactions_pb2.AbortTransactionResponse]  # type: ignore[assignment]
     """For operators: abort the open transaction of an id, and fence its producer."""
@@ -136,6 +146,17 @@ class TransactionsServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_transactions_pb2.ListTransactionsResponse, _abc.Awaitable[_transactions_pb2.ListTransactionsResponse]]:
         """The transactional ids that this broker coordinates. Call every broker to list all of them."""
+
+    @_abc_1.abstractmethod
+    def ListCommits(
+        self,
+        request: _transactions_pb2.ListCommitsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_transactions_pb2.ListCommitsResponse, _abc.Awaitable[_transactions_pb2.ListCommitsResponse]]:
+        """The producers of this broker's coordinators whose commits still lack markers. A reader of
+        several partitions awaits those, or it could see a part of a transaction. Needs read on the
+        topics. Call every broker.
+        """
 
     @_abc_1.abstractmethod
     def Describe(

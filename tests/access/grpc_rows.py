@@ -229,6 +229,7 @@ GRPC_ROWS = [
     row("Transactions.End", "write transactional_id",
         producer={"producer_id": UNKNOWN_PRODUCER}, **TRANSACTION),
     row("Transactions.List", "describe transactional_id", shows=TRANSACTIONAL_ID),
+    row("Transactions.ListCommits", "read topic", topics=[TOPIC]),
     row("Transactions.Describe", "describe transactional_id", **TRANSACTION),
     row("Transactions.Abort", "alter cluster", **TRANSACTION),
 

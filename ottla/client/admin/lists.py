@@ -14,7 +14,7 @@ from ottla.client.backoff import Retries
 from ottla.model.errors import CoordinatorNotAvailableError, OttlaError
 from ottla.model.wording import named, plural
 from ottla.v1.groups_pb2 import ListGroupsResponse
-from ottla.v1.transactions_pb2 import ListTransactionsResponse
+from ottla.v1.transactions_pb2 import ListCommitsResponse, ListTransactionsResponse
 
 INCOMPLETE_WAIT_MS: Final = 2_000
 """For a caller that can use an incomplete list. A move takes some tenths of a second."""
@@ -23,7 +23,10 @@ INCOMPLETE_WAIT_MS: Final = 2_000
 OnIncomplete = Callable[[OttlaError], None] | None
 
 
-async def from_all_coordinators[Request, Response: (ListGroupsResponse, ListTransactionsResponse)](
+async def from_all_coordinators[
+    Request,
+    Response: (ListGroupsResponse, ListTransactionsResponse, ListCommitsResponse),
+](
     session: AdminSession,
     method: Method[Request, Response],
     request: Request,

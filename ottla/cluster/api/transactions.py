@@ -115,6 +115,9 @@ class TransactionsService(Protocol):
         :exc:`InvalidRegularExpressionError`. ``reports_gaps`` is as in ``ListGroups``.
         """
 
+    async def list_commits(self, topics: Collection[str]) -> Listed[ProducerId]:
+        """List the producers whose commits in these topics are decided, but may lack markers."""
+
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:
         """Describe one; :exc:`TransactionalIdNotFoundError` if there is none."""
 

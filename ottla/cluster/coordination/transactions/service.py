@@ -57,7 +57,7 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_TIMESTAMP_MS, BrokerId, ProducerId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
-from ottla.model.transactions import ProducerIdentity
+from ottla.model.transactions import ProducerIdentity, TransactionState
 from ottla.runtime.clock import Clock
 
 TRANSACTION_COMMIT_WAIT_MS: Final = 2_000
@@ -256,6 +256,17 @@ class BrokerTransactionsService:
         matching = TopicPattern(pattern, alphabet)
         matches = [each for each in found if matching.matches(each.transactional_id)]
         return replace(listed, entries=matches)
+
+    async def list_commits(self, topics: Collection[str]) -> Listed[ProducerId]:
+        def entries_of(shard: HostedTransactions) -> Iterator[ProducerId]:
+            states = {TransactionState.PREPARE_COMMIT.value}
+            for _, metadata in shard.transactions(
+                states=states, producer_ids=(), older_than_ms=None
+            ):
+                if any(each.topic in topics for each in metadata.partitions):
+                    yield metadata.producer.producer_id
+
+        return await self._shards.listed(entries_of, reports_gaps=False)
 
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:
         request = DescribeTransaction(transactional_id=transactional_id)

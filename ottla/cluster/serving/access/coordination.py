@@ -50,7 +50,7 @@ from ottla.coordinator.share.requests import (
 from ottla.coordinator.transactions.requests import AbortOpenTransaction
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.errors import OperationNotAttemptedError, OttlaError, TopicAuthorizationError
-from ottla.model.ids import BrokerId, TopicPartition
+from ottla.model.ids import BrokerId, ProducerId, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
 
@@ -291,6 +291,11 @@ class AuthorizedTransactionsService:
             )
         ]
         return replace(found, entries=visible)
+
+    async def list_commits(self, topics: Collection[str]) -> Listed[ProducerId]:
+        for topic in topics:
+            self._authorizer.check(Operation.READ, Resource(ResourceType.TOPIC, topic))
+        return await self._inner.list_commits(topics)
 
     async def describe_transaction(self, transactional_id: str) -> TransactionDescription:
         self._check(Operation.DESCRIBE, transactional_id)
