@@ -42,7 +42,7 @@ def test_each_topic_has_its_own_selection_and_no_output_has_the_value(ottla):
         *("erase", "customers", "--key", "777001", "--id", "t-1", "--yes"),
         *("--where", "clicks:customer_id=777001", "--where", "lines:name=n8"),
     )
-    proof = ottla("erase", "status", "t-1", "--wait", "1m").stdout
+    proof = ottla("erase", "status", "t-1", "--wait", "30s").stdout
 
     assert "found 2 records (1 of customers, 1 of clicks, 0 of lines)" in done.stderr
     assert "1 value of customer_id in clicks" in proof
@@ -58,7 +58,7 @@ def test_field_is_found_in_records_with_a_schema(ottla, tmp_path, kind):
     ottla("produce", kind, input=ORDERS)
 
     done = ottla("erase", kind, "--where", "customer_id=777001", "--id", kind, "--yes")
-    ottla("erase", "status", kind, "--wait", "1m")
+    ottla("erase", "status", kind, "--wait", "30s")
 
     assert "found 1 record" in done.stderr
     assert [int(json.loads(each)["customer_id"]) for each in values(ottla, kind)] == [8]

@@ -37,7 +37,7 @@ from ottla.model.administration import (
     QuorumDescription,
     RecentChange,
 )
-from ottla.model.erasure_requests import ErasureStatus, OffsetRange
+from ottla.model.erasure_requests import ErasureStatus, OffsetRange, TopicSelection
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.model.moves import MoveGoal, MovesDescription
@@ -274,7 +274,7 @@ class AdminMethods(BlockingClient):
         return self._call(self._admin.describe_configs, resources, keys=keys)
 
     def describe_erasures(self, erasure_ids: Iterable[str] = ()) -> list[ErasureStatus]:
-        """Return these erasures, or all, oldest first, with what in the cluster still holds them.
+        """Return these erasures, or all, oldest first, with what still holds them.
 
         Errors: ResourceNotFoundError, TopicAuthorizationError.
         """
@@ -336,9 +336,10 @@ class AdminMethods(BlockingClient):
 
     def erase(
         self,
-        topics: Iterable[str],
+        topics: Iterable[str] = (),
         *,
         keys: Iterable[bytes | str] | None = None,
+        selections: Iterable[TopicSelection] = (),
         offsets: Iterable[OffsetRange] | None = None,
         from_ms: int | None = None,
         until_ms: int | None = None,
@@ -346,9 +347,10 @@ class AdminMethods(BlockingClient):
     ) -> str:
         """Start to erase the records that were written until now and meet all given conditions.
 
-        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. ``until_ms`` is
-        exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call that repeats an
-        ``erasure_id`` erases nothing new.
+        This cannot be undone. ``keys`` are compared byte for byte, text as UTF-8. Each of
+        ``selections`` adds a topic with keys of its own, or with the values of a field.
+        ``until_ms`` is exclusive. Returns the erasure's id, for :meth:`describe_erasures`; a call
+        that repeats an ``erasure_id`` erases nothing new.
 
         Errors: InvalidRequestError, PolicyViolationError for a protected topic,
         TopicAuthorizationError, UnknownTopicOrPartitionError, OffsetOutOfRangeError.
@@ -357,11 +359,22 @@ class AdminMethods(BlockingClient):
             self._admin.erase,
             topics,
             keys=keys,
+            selections=selections,
             offsets=offsets,
             from_ms=from_ms,
             until_ms=until_ms,
             erasure_id=erasure_id,
         )
+
+    def forget_copy(self, name: str) -> None:
+        """Let erasures stop waiting for backups, a loader or an application whose data is deleted.
+
+        ``name`` is that of a holder in :meth:`describe_erasures`. A copy that still runs reports
+        again, and is then waited for as before.
+
+        Errors: ResourceNotFoundError, TopicAuthorizationError, ClusterAuthorizationError.
+        """
+        self._call(self._admin.forget_copy, name)
 
     def group_offsets(
         self, group_id: str, partitions: Iterable[TopicPartition] | None = None

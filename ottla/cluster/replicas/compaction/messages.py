@@ -157,7 +157,7 @@ def encode_job(job: Job) -> bytes:
 
 def decode_job(line: bytes) -> Job:
     """Read what :func:`encode_job` wrote."""
-    job: Job = convert(json.loads(line), Job)
+    job: Job = convert(json.loads(line), Job, str_keys=True)
     return job
 
 
