@@ -156,6 +156,11 @@ table-migrations: $(READY) ## topics and a warehouse follow generated migrations
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@$(PY) -m tests.table_migrations $(if $(SEED),--seed $(SEED)) $(if $(QUICK),--rounds 4) $(if $(PLANT),--plant)
 
+.PHONY: company
+company: $(STREAMS)  ## a company's history with all features, kills, restores and erasures; needs PostgreSQL, Java and Maven; SEEDS=1-20 WITHOUT='warehouse visits'
+	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m tests.company $(if $(SEEDS),--seeds $(SEEDS)) $(if $(WITHOUT),--without $(WITHOUT))
+
 .PHONY: queries
 queries: $(READY)    ## generated SQL, with and without --typed, beside DuckDB on the source; SEED=1 COUNT=2000 ONLY=NUMBER BASE=DIRECTORY
 	@$(PY) -m tests.queries $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \

@@ -1,0 +1,50 @@
+"""A second loader writes one row per payment. It stops when their topic is recreated."""
+
+from tests.company.feature import Feature, absence, step
+from tests.company.features.payments import TOPIC
+from tests.company.features.warehouse import WORKER
+from tests.company.model import compare
+
+LOADER = "reports"
+
+
+class Reports(Feature):
+    NEEDS = ("warehouse", "payments")
+
+    def start(self):
+        self._warehouse = self.company.features["warehouse"]
+        self.site.allow(
+            WORKER, f"read group connect-{LOADER}", f"read,describe-configs topic {TOPIC}"
+        )
+        self._warehouse.connect("load", LOADER, "--topic", TOPIC, "--to", self._database.address)
+
+    @property
+    def _database(self):
+        return self._warehouse.database
+
+    @step
+    def load_payments_again(self):
+        self._database.sql(f"DROP TABLE IF EXISTS {TOPIC}")
+        return f"dropped the table {TOPIC}"
+
+    @absence
+    def reports_are_paused(self):
+        self._warehouse.connect("pause", LOADER)
+        yield LOADER
+        self._warehouse.connect("resume", LOADER)
+
+    def differences(self):
+        """Nothing is expected of a stopped table here, but the search finds its erased rows."""
+        query = "SELECT FROM ottla.loads WHERE topic = %s AND problem LIKE '%%created again%%'"
+        if not self._database.sql(query, [TOPIC]).rowcount:
+            yield from self._compare()
+
+    def finish(self):
+        self.load_payments_again()
+        self.company.await_none(self._compare)
+
+    def _compare(self):
+        expected = self.model.kept(self.company.features["payments"].contents()[TOPIC])
+        return compare(
+            f"the warehouse's table {TOPIC}", self._warehouse.column(TOPIC, "note"), expected
+        )

@@ -1,0 +1,137 @@
+"""PostgreSQL is the source of the tables, and a loader copies them into a warehouse."""
+
+import os
+import subprocess
+
+import psycopg
+
+from compat.connect_jars import ensure_connect
+from ottla.testing.broker_process import free_port
+from tests.commands import OTTLA, run_ottla
+from tests.company.feature import Feature, absence, step
+from tests.company.model import FaultError, compare, markers_in
+from tests.company.site import Program
+from tests.soak.deployment import PASSWORD
+from tests.table_migrations.site import Database, program
+
+WORKER, CONNECTOR, LOADER = "connect", "shop", "shop-load"
+_TABLES = """
+CREATE TABLE customers (id int PRIMARY KEY, email text, note text);
+CREATE TABLE orders (id int PRIMARY KEY, customer_id int, note text)
+"""
+_LOGIN = """security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location={}
+sasl.mechanism=SCRAM-SHA-256
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+username="{}" password="{}";
+"""
+
+
+class Warehouse(Feature):
+    IS_HEAVY = True
+    NEEDS = ("tables",)
+
+    def start(self):
+        ensure_connect(os.environ, print)
+        self.site.allow(
+            WORKER,
+            "read group ottla-connect",
+            *(f"all topic {each}*" for each in ("connect-", "__debezium-heartbeat.", "shop.")),
+            "write transactional-id ottla-connect-*",
+            "write transactional-id connect-cluster-ottla-connect",
+            f"read group connect-{LOADER}",
+            "describe-configs cluster",
+        )
+        self._start_worker()
+        self._source, self.database = Database(self.site), Database(self.site)
+        self._source.sql(_TABLES)
+        self._dump = None
+        self.company.await_none(self._worker_is_starting)
+        addresses = ["--from", self._source.address, "--to", self.database.address]
+        partitions = "--set=topic.creation.default.partitions=2"
+        self.connect("add", CONNECTOR, *addresses, partitions, "--wait")
+
+    def put_row(self, table, row):
+        changes = ", ".join(f"{name} = excluded.{name}" for name in row)
+        insertion = f"INSERT INTO {table} ({', '.join(row)}) VALUES (%s, %s, %s)"
+        self._source.sql(f"{insertion} ON CONFLICT (id) DO UPDATE SET {changes}", [*row.values()])
+
+    def delete_row(self, table, key):
+        self._source.sql(f"DELETE FROM {table} WHERE id = %s", [key])
+
+    def before_erasure(self, customer):
+        """The dump is older than every customer's erasure."""
+        self._dump = self._dump or self._dumped("--clean", "--if-exists")
+
+    def after_erasure(self, customer):
+        if self.chance.random() < 0.5:
+            self.company.say(self.restore_warehouse())
+
+    @step
+    def restore_warehouse(self):
+        if self._dump is None:
+            self.before_erasure(None)
+            self.company.work()
+        command = [program("psql"), "-1", "-v", "ON_ERROR_STOP=1", self.database.address]
+        subprocess.run(command, input=self._dump, check=True, stdout=subprocess.DEVNULL)
+        self.company.await_none(self._erased_rows)
+        return "restored the warehouse"
+
+    @step
+    def crash_warehouse(self):
+        self.database.crash()
+        return "crashed the warehouse"
+
+    @absence
+    def loader_is_paused(self):
+        self.connect("pause", LOADER)
+        yield LOADER
+        self.connect("resume", LOADER)
+
+    def differences(self):
+        tables = self.company.features["tables"]
+        for name in tables.rows:
+            seen = self.column(name, "note")
+            yield from compare(f"the warehouse's table {name}", seen, tables.expected(name))
+
+    def column(self, table, name):
+        """Return the markers in a column."""
+        try:
+            return markers_in(self.database.sql(f"SELECT {name} FROM {table}").fetchall())
+        except psycopg.errors.UndefinedTable:
+            return set()
+
+    def places(self):
+        yield "the warehouse", markers_in(self._dumped())
+        yield "the worker's log", markers_in(self._worker.log.read_bytes())
+
+    def _erased_rows(self):
+        if found := markers_in(self._dumped()) & self.model.erased:
+            yield f"the restored warehouse still has {sorted(found)}"
+
+    def _dumped(self, *options):
+        return subprocess.check_output([program("pg_dump"), *options, self.database.address])
+
+    def _start_worker(self):
+        port, login = free_port(), self.site.folder / "worker.properties"
+        login.write_text(_LOGIN.format(self.site.authority, WORKER, PASSWORD))
+        self._worker = Program(
+            self.site,
+            WORKER,
+            *(*OTTLA, "connect", "up", "--port", port, "--config", login, "--json"),
+            *("--heap", "400m"),
+            JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # for a short life
+            OTTLA_KAFKA_BOOTSTRAP=self.site.cluster.kafka_bootstrap,
+            OTTLA_CONNECT_WORKER=f"http://127.0.0.1:{port}",
+        )
+        self._worker.start()
+
+    def _worker_is_starting(self):
+        if '"pid"' not in (log := self._worker.log.read_text()):
+            yield f"the worker has not started:\n{log[-3000:]}"
+
+    def connect(self, *words):
+        done = run_ottla("connect", *words, status=None, env=self._worker.environment)
+        if done.returncode:
+            raise FaultError(f"`ottla connect {words[0]}` failed:\n{done.stdout}{done.stderr}")
