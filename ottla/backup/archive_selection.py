@@ -18,14 +18,17 @@ from ottla import __version__
 from ottla.backup.archive_metadata import NO_DESCRIPTION, named_topic, source_metadata
 from ottla.backup.archive_source import ArchiveSource, FoundPartition
 from ottla.backup.batches import Cut, committed
+from ottla.backup.erasure_scope import Known
 from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.selection import Selection
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
+from ottla.config.lineage import Lineage
 from ottla.config.quoted_keys import marked
 from ottla.config.topic_settings import canonical_values
 from ottla.model.archive import ArchiveEntry
+from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
 from ottla.model.registry import EMPTY_REGISTRY
 from ottla.model.replacing import replace
@@ -94,6 +97,15 @@ class ArchiveSelection(Selection):
         )
         self._unreadable_erasures: list[str] = []
         self.add_erasures(source.erasures(self._unreadable_erasures))
+
+    def _known(self, erasure: Erasure) -> Known:
+        """An archive also has the erasures from before its topics were created."""
+        is_later = erasure.requested_at_ms > self.manifest.time_ms
+        return super()._known(erasure)._replace(is_later=is_later)
+
+    def lineage_of(self, topic: TopicBackup) -> Lineage:
+        """A description may be missing, or from before sources were recorded."""
+        return replace(super().lineage_of(topic), is_complete=False)
 
     # --- Topics ---
 

@@ -8,23 +8,19 @@ the format of the archive's description (:mod:`ottla.storage.chunks.description`
 from __future__ import annotations
 
 import asyncio
-import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
 from ottla.backup.cut import Cutter
 from ottla.backup.errors import DamagedBackupError, DeniedWriteError, WrongLocationError
 from ottla.backup.leaders import Leaders
-from ottla.backup.manifest import TopicBackup
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.store import BackupStore, open_backups
 from ottla.client.admin.admin import Admin
 from ottla.cluster.replicas.archive.describing import erasure_pieces
-from ottla.model.erasures import Erasure, PartitionReach
-from ottla.model.ids import TopicId
+from ottla.model.erasures import Erasure
 from ottla.model.image import ClusterImage
-from ottla.model.replacing import replace
 from ottla.storage.chunks.description import verified, with_checksum
 
 ERASURES_DIRECTORY: Final = "erasures"
@@ -88,26 +84,3 @@ def _name(count: int) -> str:
 def _counts(store: BackupStore) -> list[int]:
     names = store.call(store.objects.children, ERASURES_DIRECTORY)
     return [int(name) for name in names if name.isascii() and name.isdecimal()]
-
-
-def for_namesakes(erasures: Iterable[Erasure], topic: TopicBackup, time_ms: int) -> list[Erasure]:
-    """Extend erasures of keys or times to the topic that had the same name at an earlier time.
-
-    A topic that was deleted and restored has a new id, but the same records.
-    """
-    partitions = tuple(
-        PartitionReach(partition=number, leader_epoch=sys.maxsize, end_offset=each.end_offset)
-        for number, each in enumerate(topic.partitions)
-    )
-    return [
-        replace(
-            erasure,
-            topics=(replace(reach, topic_id=TopicId(topic.topic_id), partitions=partitions),),
-        )
-        for erasure in erasures
-        if erasure.requested_at_ms > time_ms and (erasure.key_digests or erasure.has_times)
-        for reach in erasure.named_topics
-        if reach.name == topic.name
-        and reach.topic_id != topic.topic_id
-        and not any(each.start_offset for each in reach.partitions)
-    ]

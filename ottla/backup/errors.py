@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -24,6 +24,14 @@ class MissingFileError(DamagedBackupError):
 
 class DeniedFileError(DamagedBackupError):
     """A file of a backup may not be read. It may be intact, so nothing is removed because of it."""
+
+
+class DoubtfulErasureError(BackupError):
+    """It is unknown whether erasures apply to some records of a backup."""
+
+    def __init__(self, message: str, erasure_ids: Sequence[str] = ()) -> None:
+        super().__init__(message)
+        self.erasure_ids = erasure_ids
 
 
 class MissingBackupError(BackupError):

@@ -34,6 +34,7 @@ from ottla.controller.placement import place
 from ottla.controller.requests import SetFeatureLevel
 from ottla.controller.snapshot import decode_snapshot
 from ottla.controller.state import MetadataState, Replay
+from ottla.model.erasures import Erasure
 from ottla.model.ids import (
     NO_BROKER,
     BrokerEpoch,
@@ -45,7 +46,7 @@ from ottla.model.ids import (
     TopicId,
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
-from ottla.model.metadata_levels import ERASURES, METADATA_FEATURE, SCHEMAS
+from ottla.model.metadata_levels import ERASURES, METADATA_FEATURE, SCHEMAS, SELECTIONS
 from ottla.model.registry import NUMBER_MAX, Registry
 from ottla.model.replacing import replace
 from ottla.storage.chunks.chunk import StoredFile
@@ -72,14 +73,17 @@ def decode_metadata(snapshot: bytes) -> MetadataState:
     return decode_snapshot(snapshot, empty=MetadataState(image=ClusterImage(cluster_id=""))).state
 
 
-def upgraded_for_erasures(state: MetadataState) -> MetadataState:
-    """Return a backup's metadata after the upgrade that came before its cluster's erasures."""
-    if state.image.metadata_level >= ERASURES:
+def upgraded_for_erasures(state: MetadataState, erasures: Iterable[Erasure]) -> MetadataState:
+    """Return a backup's metadata after the upgrades that came before later erasures."""
+    level = (
+        SELECTIONS if any(it.covers_namesakes or it.has_offsets for it in erasures) else ERASURES
+    )
+    if state.image.metadata_level >= level:
         return state
-    brokers = {n: replace(it, metadata_level=ERASURES) for n, it in state.image.brokers.items()}
+    brokers = {n: replace(it, metadata_level=level) for n, it in state.image.brokers.items()}
     state = replace(state, image=replace(state.image, brokers=brokers))
     state = _after(state, migrate(state, broker_configs=state.image.settings_of_broker(None, {})))
-    request = SetFeatureLevel(name=METADATA_FEATURE, level=ERASURES)
+    request = SetFeatureLevel(name=METADATA_FEATURE, level=level)
     return _after(state, set_feature_level(state, request))
 
 
@@ -99,6 +103,7 @@ def restored_metadata(
     skipped: Iterable[StoredFile],
     configs: Mapping[str, Mapping[str, str]],
     archive_location: str | None = None,
+    skipped_erasures: Iterable[str] = (),
 ) -> MetadataState:
     """Return the first state of the restored cluster; ``configs`` has each topic's settings."""
     image = source.image
@@ -109,6 +114,7 @@ def restored_metadata(
         # Another version might cut other objects from the same records.
         *(() if archive_location is None else (archive_location, __version__)),
         *(each.erasure_id for each in image.erasures),
+        *(f"without {each}" for each in sorted(skipped_erasures)),
     )
     cluster_id = uuid5(_NAMESPACE, repr(options))
     version = source.version + 1

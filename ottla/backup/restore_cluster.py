@@ -75,6 +75,7 @@ def restore_cluster(
     """
     for directory in directories.values():
         _check_unused(directory, file_system)
+    selection.check_erasures()
     state = _first_state(selection, layout, directories.keys(), archive)
     with ExitStack() as marks:
         for directory in directories.values():
@@ -107,11 +108,12 @@ def _first_state(
     """Return the metadata of a cluster whose directory in the ``archive`` no other one uses."""
     derive = partial(
         restored_metadata,
-        selection.metadata,
+        selection.kept_metadata(),
         selection.manifest,
         layout,
         until_ms=selection.until_ms,
         skipped=selection.skipped,
+        skipped_erasures=selection.decisions.skipped,
         configs={topic.name: selection.configs_of(topic) for topic in selection.topics},
     )
     if archive is None:

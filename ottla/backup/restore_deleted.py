@@ -27,7 +27,14 @@ from ottla.backup.errors import BackupError
 from ottla.backup.leaders import Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.restore_groups import GroupOffsets, restore_offsets
-from ottla.backup.restore_topic import check_is_ours, complete, new_topic, write_records
+from ottla.backup.restore_topic import (
+    check_erasures,
+    check_is_ours,
+    complete,
+    new_topic,
+    source_settings,
+    write_records,
+)
 from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import own_configs
@@ -67,6 +74,7 @@ async def restore_deleted(
     on_pause: Callable[[], None] = lambda: None,
 ) -> Replaced:
     """Restore the one topic of ``selection``, in place of a recreated one if there is any."""
+    await check_erasures(selection, selection.topics[0].name)
     placement = interim.Placement(selection)
     created, recreated_id = await _take_name(admin, selection, on_pause)
     kept, ends = await write_records(admin, selection, created, advance=advance)
@@ -76,8 +84,9 @@ async def restore_deleted(
         (copy,) = await admin.describe_topics([remaining])
         appended, left_out = await interim.append(admin, copy, created, ends, placement)
     await restore_offsets(admin, created, offsets or {}, ends)
+    source = await source_settings(admin, selection, ends)
     await check_is_ours(admin, created)
-    await complete(admin, created)
+    await complete(admin, created, source)
     if remaining is not None and not left_out:
         with suppress(OttlaError):
             await check_is_ours(admin, created)

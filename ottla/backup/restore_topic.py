@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import compress
@@ -28,9 +28,15 @@ from ottla.backup.selection import Selection
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic
+from ottla.config.lineage import Source
 from ottla.config.quoted_keys import has_plain_keys
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
-from ottla.config.topic_settings import QUOTED_KEYS, RESTORE_INCOMPLETE, RESTORE_REPLACES
+from ottla.config.topic_settings import (
+    QUOTED_KEYS,
+    RESTORE_INCOMPLETE,
+    RESTORE_REPLACES,
+    RESTORE_SOURCE,
+)
 from ottla.grpc_common.fields import field_start
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (
@@ -127,18 +133,27 @@ async def restore_topic(
     Returns the settings that it was given because this cluster's defaults would remove records that
     the source kept.
     """
+    await check_erasures(selection, name)
     created = await _create(admin, selection, name)
     try:
         kept, ends = await write_records(admin, selection, created, advance=advance)
         await restore_offsets(admin, created, offsets or {}, ends)
+        source = await source_settings(admin, selection, ends)
     except BaseException:
         with suppress(OttlaError, TimeoutError):
             async with asyncio.timeout(CLEAN_UP_TIMEOUT_S):
                 await check_is_ours(admin, created)
                 await admin.delete_topics([name])
         raise
-    await complete(admin, created)  # If its response is lost, the topic may already be in use.
+    await complete(admin, created, source)  # If its response is lost, the topic may be in use.
     return kept
+
+
+async def check_erasures(selection: Selection, name: str) -> None:
+    """Raise if an erasure is in doubt for the topic that is restored as ``name``."""
+    store = selection.store
+    with store.threads(1, "ottla-restore") as thread, store.interruptible():
+        await asyncio.wrap_future(thread.submit(selection.check_erasures, name))
 
 
 async def write_records(
@@ -181,10 +196,24 @@ async def write_records(
     return kept, ends
 
 
-async def complete(admin: Admin, topic: CreatedTopic) -> None:
-    """Open a restored topic to clients."""
+async def source_settings(
+    admin: Admin, selection: Selection, ends: Sequence[int]
+) -> dict[str, str]:
+    """Return the setting that says where a restored topic has its records from, from level 9 on."""
+    if (await admin.describe_cluster()).metadata_level < RESTORE_SOURCE.metadata_level:
+        return {}
+    (topic,) = selection.topics
+    source = Source(selection.manifest.cluster_id, topic.topic_id)
+    return {RESTORE_SOURCE.key: selection.lineage_of(topic).of_restored(source, ends).text()}
+
+
+async def complete(
+    admin: Admin, topic: CreatedTopic, settings: Mapping[str, str] | None = None
+) -> None:
+    """Open a restored topic to clients, and add ``settings`` in the same step."""
     marks = (RESTORE_INCOMPLETE.key, RESTORE_REPLACES.key)
     changes = [ConfigChange(key, operation=ConfigOperation.DELETE) for key in marks]
+    changes += (ConfigChange(*each) for each in (settings or {}).items())
     await admin.alter_configs({ConfigResource.topic(topic.name): changes})
 
 
@@ -221,6 +250,7 @@ def new_topic(admin: Admin, selection: Selection, name: str, more: Mapping[str, 
     source = selection.metadata.image.topics[topic.name].partitions[0]
     replicas = len(source.replicas) - len(source.adding_replicas)
     configs = {**selection.configs_of(topic), RESTORE_INCOMPLETE.key: "true", **more}
+    configs.pop(RESTORE_SOURCE.key, None)  # It is set when the end offsets are known.
     # The controller marks a restored topic, unless this vouches for its keys.
     is_plain = has_plain_keys(configs, selection.metadata.image.metadata_level)
     if configs.pop(QUOTED_KEYS.key, None) == "false" or is_plain:

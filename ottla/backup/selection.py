@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import contextmanager
 from functools import cached_property
-from itertools import dropwhile
-from typing import Final
+from itertools import dropwhile, starmap
+from typing import ClassVar, Final
 
 from ottla.backup.batches import (
     Cut,
@@ -18,21 +18,31 @@ from ottla.backup.batches import (
     up_to,
     without_repeats,
 )
-from ottla.backup.erasures import for_namesakes, stored_erasures
+from ottla.backup.erasure_scope import ErasureScope, Known
+from ottla.backup.erasures import stored_erasures
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata, upgraded_for_erasures
+from ottla.backup.restore_erasures import Decisions, RestoreErasures
 from ottla.backup.store import BackupStore
 from ottla.client.admin.importing import expiry_time_ms
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
+from ottla.config.lineage import Lineage
+from ottla.config.mirroring import is_mirrored
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
 from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import RESTORE_REPLACES, canonical_values, key_ttl_ms
+from ottla.config.topic_settings import (
+    RESTORE_REPLACES,
+    RESTORE_SOURCE,
+    canonical_values,
+    key_ttl_ms,
+)
+from ottla.controller.erasures import copying_topics
+from ottla.controller.state import MetadataState
 from ottla.erasing.decoding import ContentDecoder
 from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
-from ottla.model.ids import TopicId
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named
@@ -50,6 +60,11 @@ class Selection:
     """The topics that are restored without a time limit."""
     added_erasures = 0
     """How many erasures it applies besides those in the backup's metadata."""
+    _foreign: frozenset[tuple[str, int]] = frozenset()
+    """Those among them that another cluster has recorded."""
+    decisions = Decisions()
+    _erasures: RestoreErasures | None = None
+    scope_type: ClassVar[type[ErasureScope]] = ErasureScope
 
     def __init__(
         self,
@@ -79,15 +94,68 @@ class Selection:
             self.metadata = decode_metadata(store.metadata(self.manifest))
         self.add_erasures(stored_erasures(store))
 
-    def add_erasures(self, erasures: Iterable[Erasure]) -> None:
-        """Leave out the records of these erasures too. A restored cluster keeps them."""
+    def add_erasures(self, erasures: Iterable[Erasure], cluster_id: str | None = None) -> None:
+        """Leave out the records of these erasures too. A restored cluster keeps them.
+
+        They are those of the cluster that was backed up, unless ``cluster_id`` is another.
+        """
         known = {_identity(each) for each in self.metadata.image.erasures}
         if added := tuple(each for each in erasures if _identity(each) not in known):
             # One topic goes into a cluster that has its own level.
-            state = self.metadata if self._topic else upgraded_for_erasures(self.metadata)
+            state = self.metadata if self._topic else upgraded_for_erasures(self.metadata, added)
             image = replace(state.image, erasures=state.image.erasures + added)
-            self.metadata = replace(state, image=image)
+            self.metadata, self._erasures = replace(state, image=image), None
             self.added_erasures += len(added)
+            if cluster_id not in {None, self.manifest.cluster_id}:
+                self._foreign |= {_identity(each) for each in added}
+
+    def decide_erasures(self, decisions: Decisions) -> None:
+        """Say what to do with the erasures that are in doubt."""
+        self.decisions, self._erasures = decisions, None
+
+    def check_erasures(self, new_name: str | None = None) -> None:
+        """Raise :exc:`DoubtfulErasureError` if it is unknown whether to restore some records.
+
+        ``new_name`` is the name that the one selected topic gets.
+        """
+
+        def read(topic: TopicBackup, number: int, eraser: Eraser) -> Iterator[RecordBatch]:
+            partition = topic.partitions[number]
+            chunks = [c for c in partition.chunks if eraser.may_match(c.start_offset, c.end_offset)]
+            return self.batches(chunks, self.cut(partition), reader)
+
+        self._erasures = self._interpreted({new_name: self.topics[0].name} if new_name else {})
+        with self.store.threads(1, "ottla-restore-reader") as reader:
+            self._erasures.check(self.topics, read)
+
+    def kept_metadata(self) -> MetadataState:
+        """Return the metadata for a restored cluster, without what was skipped of erasures."""
+        state, erasures = self.metadata, self._restore_erasures()
+        kept = tuple(starmap(erasures.kept, enumerate(state.image.erasures)))
+        return replace(state, image=replace(state.image, erasures=kept))
+
+    def _restore_erasures(self) -> RestoreErasures:
+        self._erasures = self._erasures or self._interpreted({})
+        return self._erasures
+
+    def _interpreted(self, new_names: Mapping[str, str]) -> RestoreErasures:
+        image, manifest = self.metadata.image, self.manifest
+        applied = (p.erasures_applied for each in self.topics for p in each.partitions if p.chunks)
+        first = min(applied, default=len(image.erasures))
+        scope = self.scope_type(
+            manifest,
+            {topic.name: self.lineage_of(topic) for topic in manifest.topics},
+            [(topic.name, kind) for topic, kind in copying_topics(image)],
+            new_names,
+        )
+        later = enumerate(image.erasures[first:], first)
+        meanings = {number: scope.meaning_of(self._known(each)) for number, each in later}
+        return RestoreErasures(meanings, self.decisions, ContentDecoder(image.registry))
+
+    def _known(self, erasure: Erasure) -> Known:
+        """A backup has applied the earlier erasures of its cluster, so they need no clock."""
+        is_own = _identity(erasure) not in self._foreign
+        return Known(erasure, is_own, is_own or erasure.requested_at_ms > self.manifest.time_ms)
 
     @cached_property
     def _owners(self) -> dict[StoredFile, tuple[TopicBackup, int]]:
@@ -99,12 +167,7 @@ class Selection:
         }
 
     def _eraser(self, chunk: Chunk) -> Eraser:
-        topic, number = self._owners[chunk.file]
-        later = self.metadata.image.erasures[topic.partitions[number].erasures_applied :]
-        erasures = (*later, *for_namesakes(later, topic, self.manifest.time_ms))
-        return Eraser(
-            erasures, TopicId(topic.topic_id), number, ContentDecoder(self.metadata.image.registry)
-        )
+        return self._restore_erasures().eraser(*self._owners[chunk.file])
 
     def _lacks(self) -> list[str]:
         has_transactions = any(c.has_transactions for each in self.topics for c in each.chunks())
@@ -154,6 +217,15 @@ class Selection:
         before = ExistingTopic.of(topic.name, self.metadata.image)
         check_key_index(topic.name, configs, before=before)
         return configs
+
+    def lineage_of(self, topic: TopicBackup) -> Lineage:
+        """Return the topics that one in the backup was restored from."""
+        image = self.metadata.image
+        configs = image.topics[topic.name].configs
+        lineage = Lineage.parse(configs.get(RESTORE_SOURCE.key, ""))
+        is_recorded = image.metadata_level >= RESTORE_SOURCE.metadata_level
+        is_known = is_recorded and not is_mirrored(configs)
+        return lineage if is_known else replace(lineage, is_complete=False)
 
     def keep_expired(self, now_ms: int) -> list[str]:
         """Lift ``retention.ms`` where it would delete restored records, and return those topics.

@@ -8,9 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ottla.config.lineage import Lineage
 from ottla.config.protection import check_unprotected
 from ottla.config.share_settings import allows_dead_letters
-from ottla.config.topic_settings import effective_value
+from ottla.config.topic_settings import (
+    RESTORE_SOURCE,
+    effective_value,
+    is_being_restored,
+    replaced_ids,
+)
 from ottla.controller.decisions import STEP_BYTES_MAX, Decision, decided, step_bytes
 from ottla.controller.erasure_records import erasure_recorded
 from ottla.controller.requests import RecordErasure
@@ -55,7 +61,12 @@ def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[Topi
     """
     check_erasure_level(image.metadata_level)
     named = [_erasable(image, name, ReachKind.NAMED) for name in dict.fromkeys(names)]
-    reached = [(topic, ReachKind.NAMED) for topic in named]
+    return [*((topic, ReachKind.NAMED) for topic in named), *copying_topics(image)]
+
+
+def copying_topics(image: ClusterImage) -> list[tuple[TopicImage, ReachKind]]:
+    """Return the topics that may have copies of other topics' records."""
+    reached = []
     for name, topic in sorted(image.topics.items()):
         if name == SCHEDULED_RECORDS:
             reached.append((topic, ReachKind.SCHEDULED))
@@ -175,6 +186,13 @@ def _erasable(image: ClusterImage, name: str, kind: ReachKind) -> TopicImage:
             "clients write to"
         )
     check_unprotected(name, topic.configs, "erased from")
+    if kind is ReachKind.NAMED and (
+        is_being_restored(topic.configs) or replaced_ids(topic.configs)
+    ):
+        raise PolicyViolationError(
+            f"topic {name} is being restored, and may yet get the records; erase them when the "
+            "restore is complete"
+        )
     return topic
 
 
@@ -197,4 +215,20 @@ def _checked(image: ClusterImage, reach: TopicReach, rules: ElectionRules) -> To
     policy = effective_value(
         "cleanup.policy", topic_configs=topic.configs, broker_configs=rules.broker_configs
     )
-    return replace(reach, partitions=tuple(partitions), is_compacted="compact" in policy)
+    reach = replace(reach, partitions=tuple(partitions), is_compacted="compact" in policy)
+    return _with_history(image, topic, reach) if reach.kind is ReachKind.NAMED else reach
+
+
+def _with_history(image: ClusterImage, topic: TopicImage, reach: TopicReach) -> TopicReach:
+    """Add what a restore needs to find the same records in a backup."""
+    source = topic.configs.get(RESTORE_SOURCE.key, "")
+    partitions = (
+        replace(each, unclean_epoch=topic.partitions[each.partition].unclean_epoch)
+        for each in reach.partitions
+    )
+    return replace(
+        reach,
+        partitions=tuple(partitions),
+        restore_source=source,
+        source_exists=any(each in image.topic_names for each in Lineage.parse(source).topic_ids),
+    )

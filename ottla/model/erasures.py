@@ -100,7 +100,7 @@ class TopicReach:
     restore_source: str = ""
     """The topic's setting ``restore.source`` at the request."""
     source_exists: bool = False
-    """Whether the topic from which it was restored still existed then."""
+    """Whether a topic from which it was restored still existed then."""
     selection: Selection | None = field(default=None, repr=False)
     """``None`` for the erasure's common keys. A topic is listed once for each of its selections."""
 
@@ -179,6 +179,16 @@ class Erasure:
         """Return the keys or values that it selects in one of its named topics."""
         return topic.selection or Selection(
             digests=self.key_digests, identity_digests=self.identity_digests
+        )
+
+    def seems_to_have_no_offsets(self, topic: TopicReach) -> bool:
+        """Return whether it is of 0.8.0, and reaches a topic as a request of keys alone does."""
+        return (
+            not (self.covers_namesakes or self.has_offsets)
+            and bool(self.key_digests)
+            and all(
+                it.partition == n and not it.start_offset for n, it in enumerate(topic.partitions)
+            )
         )
 
     def reaches(self, topic_id: TopicId, partition: int) -> list[tuple[TopicReach, PartitionReach]]:

@@ -235,6 +235,9 @@ class Scripted:
 
     # --- The admin client ---
 
+    async def describe_cluster(self):
+        return SimpleNamespace(metadata_level=self.image.metadata_level)
+
     async def describe_topics(self, names):
         self._called("describe", names)
         if names[0] not in self.image.topics:

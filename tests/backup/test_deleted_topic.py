@@ -56,7 +56,7 @@ async def test_later_records_follow_the_restored_ones_and_groups_keep_their_plac
     assert await source.bounds("web", 1) == range(0)
     assert await offsets_of(source, "billing") == {WEB_0: 1}
     assert (result.appended, await topics_of(source)) == (1, ["web"])
-    assert await own_configs(source.admin, ConfigResource.topic("web")) == {}
+    assert list(await own_configs(source.admin, ConfigResource.topic("web"))) == ["restore.source"]
 
 
 async def test_topic_that_nobody_has_recreated_is_restored_also_at_the_second_attempt(

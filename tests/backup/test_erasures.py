@@ -7,15 +7,17 @@ import pytest
 
 from ottla.backup.erased_copies import HeldBackups, copies_of, held_in, reported
 from ottla.backup.erasures import current_image, put_erasures, store_erasures
-from ottla.backup.errors import DamagedBackupError, WrongLocationError
+from ottla.backup.errors import BackupError, DamagedBackupError, WrongLocationError
 from ottla.backup.maintenance import prune
 from ottla.backup.metadata import decode_metadata
+from ottla.backup.restore_erasures import Decisions
 from ottla.backup.store import open_backups
 from ottla.cli.main import run
 from ottla.client import Producer
 from ottla.client.admin.backup_reports import BackupReport, report_backups
 from ottla.model.erasure_requests import OffsetRange
-from ottla.model.metadata_levels import ERASURES
+from ottla.model.errors import PolicyViolationError
+from ottla.model.metadata_levels import ERASURES, SELECTIONS
 from ottla.simulation.machines.store import SimulatedStore
 from tests.backup import lost_cluster
 from tests.backup.test_format import SAMPLE, SETTINGS
@@ -140,15 +142,112 @@ async def test_key_is_erased_from_the_backup_of_a_topic_that_was_since_restored(
     assert await records(await world.restored(number=1)) == KEPT
 
 
-async def test_backup_of_an_earlier_release_is_restored_with_a_later_erasure(world, tmp_path):
+async def restore_after_deletion(world, source, name="web"):
+    await fill(source)
+    await world.back_up(source)
+    await source.admin.delete_topics(["web"])
+    await world.restore_topic(source, "web", name)
+
+
+async def test_offsets_that_are_erased_from_a_restored_topic_leave_just_those_of_its_backup(
+    world, source
+):
+    await restore_after_deletion(world, source)
+    offsets = [OffsetRange(partition=0, start_offset=0, end_offset=1)]
+    await source.admin.erase(["web"], offsets=offsets, from_ms=1)
+    await source.admin.delete_topics(["web"])
+    await tell_location(world, source)
+
+    await world.restore_topic(source, "web", "again")
+
+    assert [offset for offset, _ in await records(source, "again")] == [1, 2, 3]
+
+
+async def test_key_that_is_erased_from_the_renamed_successor_of_a_topic_does_not_return(
+    world, source
+):
+    await restore_after_deletion(world, source, "successor")
+    await source.admin.erase(["successor"], keys=[b"ann"])
+    await tell_location(world, source)
+
+    await world.restore_topic(source, "web", "again")
+
+    assert await records(source, "again") == KEPT
+
+
+async def test_erasure_in_a_copy_takes_nothing_from_a_restore_of_the_original(world, source):
+    await fill(source)
+    await world.back_up(source)
+    await world.restore_topic(source, "web", "scratch")
+    await source.admin.erase(["scratch"], keys=[b"ann"])
+    await tell_location(world, source)
+
+    await world.restore_topic(source, "web", "again")
+
+    assert len(await records(source, "again")) == 4
+
+
+async def test_restore_in_doubt_writes_nothing_until_its_user_decides(source, tmp_path, capsys):
+    async def ottla(*words):
+        return await asyncio.to_thread(run, [*words, "--bootstrap", source.address])
+
+    await fill(source)
+    await ottla("backup", "create", str(tmp_path))
+    await source.admin.delete_topics(["web"])
+    await source.create("web")
+    await source.admin.erase(["web"], from_ms=1, erasure_id="hour")
+    restore = "restore", str(tmp_path), "--topic", "web", "--as"
+
+    assert await ottla(*restore, "undecided") == 1
+    assert "erasure hour may apply to 4 records of web" in capsys.readouterr().err
+    assert await ottla(*restore, "without", "--apply-erasure", "hour") == 0
+    assert await ottla(*restore, "with", "--skip-erasure", "hour") == 0
+
+    assert sorted(await source.admin.list_topics()) == ["web", "with", "without"]
+    assert [len(await records(source, name)) for name in ("without", "with")] == [0, 4]
+
+
+async def test_erasure_that_is_not_in_doubt_cannot_be_skipped(world, erased):
+    await tell_location(world, erased)
+    selection = world.select()
+    selection.decide_erasures(Decisions(skipped=frozenset({"ann"})))
+
+    with pytest.raises(BackupError, match="'ann' is not in doubt"):
+        selection.check_erasures()
+
+
+async def test_restored_cluster_does_not_apply_what_its_restore_has_skipped(world, source):
+    await fill(source)
+    await world.back_up(source)
+    topic = (await current_image(source.admin)).topics["web"]
+    selection = world.select()
+    selection.add_erasures([erasure_of("theirs", topic, end_offset=2)], "another cluster")
+    selection.decide_erasures(Decisions(skipped=frozenset({"theirs"})))
+
+    (kept,) = selection.kept_metadata().image.erasures
+
+    assert kept.reaches(topic.topic_id, 0) == []
+
+
+async def test_records_cannot_be_erased_from_a_topic_that_is_being_restored(source):
+    await source.create("half", restore_incomplete="true")
+
+    with pytest.raises(PolicyViolationError, match="is being restored"):
+        await source.admin.erase(["half"], keys=[b"ann"])
+
+
+@pytest.mark.parametrize(("has_offsets", "level"), [(False, ERASURES), (True, SELECTIONS)])
+async def test_backup_of_an_earlier_release_is_restored_with_a_later_erasure(
+    world, tmp_path, has_offsets, level
+):
     world.store = open_backups(shutil.copytree(SAMPLE.location, tmp_path / "backups"))
     topic = decode_metadata(SAMPLE.metadata(SAMPLE.manifest(2))).image.topics["web"]
-    put_erasures(world.store, [erasure_of("later", topic, end_offset=2)])
+    put_erasures(world.store, [erasure_of("later", topic, end_offset=2, has_offsets=has_offsets)])
 
     restored = await world.restored(SETTINGS)
 
     assert await restored.values("web") == [b"committed"]
-    assert (await current_image(restored.admin)).metadata_level == ERASURES
+    assert (await current_image(restored.admin)).metadata_level == level
 
 
 async def test_restore_fails_if_the_only_copy_of_an_erasure_is_damaged(world, erased):

@@ -30,10 +30,12 @@ SECRETS = {b"secret-%02d" % each for each in range(0, 20, 2)}
 OTHERS = {b"other-%02d" % each for each in range(1, 20, 2)}
 
 
-def erasure(*, end=20, epoch=0, topic_id=TOPIC, keys=(b"ann",), name="e"):
+def erasure(*, end=20, epoch=0, topic_id=TOPIC, keys=(b"ann",), name="e", **fields):
     reach = PartitionReach(partition=0, leader_epoch=epoch, end_offset=end)
     topics = (TopicReach(topic_id=topic_id, name="web", partitions=(reach,)),)
-    return Erasure(erasure_id=name, topics=topics, salt=SALT, key_digests=digests_of(keys, SALT))
+    return Erasure(
+        erasure_id=name, topics=topics, salt=SALT, key_digests=digests_of(keys, SALT), **fields
+    )
 
 
 def person(number):
@@ -130,6 +132,15 @@ def test_records_after_the_request_stay_but_not_those_of_a_deposed_leader():
 
     erase(manager, erasure(end=18, epoch=1, name="under the next leader"))
     assert values_in(disk, path) == OTHERS
+
+
+@pytest.mark.parametrize("fields", [{"has_offsets": True}, {"keys": (), "from_ms": 0}])
+def test_erasure_that_may_have_had_offsets_takes_no_other_offsets_of_a_deposed_leader(fields):
+    disk, manager, path = with_kept()
+
+    erase(manager, erasure(end=1, epoch=1, **fields))
+
+    assert values_in(disk, path) == (OTHERS | SECRETS) - {b"secret-00"}
 
 
 def test_range_erases_only_the_scheduled_records_that_were_due_for_its_topic():

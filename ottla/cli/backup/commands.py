@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -256,6 +256,21 @@ def prune(
     "An incomplete backup needs this too.",
 )
 @click.option(
+    "--apply-erasure",
+    "applied",
+    metavar="ID",
+    multiple=True,
+    help="If it is in doubt which records this erasure means in the backup, leave out all that it "
+    "may mean; can be repeated.",
+)
+@click.option(
+    "--skip-erasure",
+    "skipped",
+    metavar="ID",
+    multiple=True,
+    help="Restore the records for which this erasure is in doubt; can be repeated.",
+)
+@click.option(
     "--cluster",
     metavar="ID",
     help="From an archive: the cluster to restore, if DIR has several.",
@@ -281,6 +296,8 @@ def restore(
     replace_recreated: bool,
     with_offsets: bool | None,
     skip_damaged: bool,
+    applied: Sequence[str],
+    skipped: Sequence[str],
     cluster: str | None,
     names: Mapping[str, str],
     yes: bool,
@@ -320,6 +337,7 @@ def restore(
     selection = restoring.select(
         directory, number, topic, until_ms=until_ms, configs=configs, cluster=cluster, names=names
     )
+    restoring.decide_erasures(selection, applied, skipped)
     restoring.handle_damage(selection, skip=skip_damaged)
     if topic is None:
         restoring.cluster(selection, restoring.Target(**target), yes=yes)

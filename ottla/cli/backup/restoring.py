@@ -16,6 +16,7 @@ from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import restore_cluster
 from ottla.backup.restore_deleted import Replaced, restore_deleted
+from ottla.backup.restore_erasures import Decisions
 from ottla.backup.restore_groups import offsets_in
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
@@ -34,7 +35,7 @@ from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
-from ottla.model.wording import as_size, as_time, counted, named
+from ottla.model.wording import as_size, as_time, counted, named, plural
 from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.open_files import OpenFiles
 from ottla.runtime.posix import PosixFileSystem, open_files_limit
@@ -89,6 +90,13 @@ def handle_damage(selection: Selection, *, skip: bool) -> None:
             selection.skip_damaged(progress.advance)
     else:
         selection.check_complete()
+
+
+def decide_erasures(selection: Selection, applied: Sequence[str], skipped: Sequence[str]) -> None:
+    """Pass on what the user has decided about erasures whose meaning is in doubt."""
+    if both := set(applied).intersection(skipped):
+        raise CommandError(f"erasure {min(both)} is both applied and skipped; remove one option")
+    selection.decide_erasures(Decisions(frozenset(applied), frozenset(skipped)))
 
 
 def topic(
@@ -191,19 +199,21 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
 async def _add_erasures(admin: Admin, selection: Selection) -> None:
     """The running cluster may have erasures that the backups' location does not know yet."""
     try:
-        selection.add_erasures((await current_image(admin)).erasures)
+        image = await current_image(admin)
     except ClusterAuthorizationError:
-        say(
-            f"warning: only the erasures that {selection.store.location} knows are applied, "
-            "because reading this cluster's needs the permission to alter the cluster",
-            level="WARNING",
-        )
+        raise CommandError(
+            "the restore could bring erased records back, because you may not read this cluster's "
+            "erasures; run it as a user who may alter the cluster"
+        ) from None
+    selection.add_erasures(image.erasures, image.cluster_id)
 
 
 def _print_erasures(selection: Selection) -> None:
     if selection.added_erasures and not isinstance(selection, ArchiveSelection):
         erasures = counted(selection.added_erasures, "erasure")
         print(f"Applied {erasures} from after the backup, so their records are not restored.")
+    if skipped := sorted(selection.decisions.skipped):
+        print(f"Skipped what was in doubt of {plural(len(skipped), 'erasure')} {named(skipped)}.")
 
 
 def _prepare(selection: Selection, now_ms: int, *, yes: bool) -> list[str]:

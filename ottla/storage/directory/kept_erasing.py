@@ -6,7 +6,7 @@ changes it. Damaged bytes cannot be attributed to a record, so they become zeros
 reaches their offsets. Indexes are removed, as a broker rebuilds them.
 
 Truncated records had offsets that the leader has given to other records, or not at all. So an
-erasure of keys or times applies to all batches of earlier leader epochs, whatever their offsets.
+erasure without offsets applies to all batches of earlier leader epochs, whatever their offsets.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Final, cast
 
 from ottla.erasing.filter import Eraser
 from ottla.erasing.origins import Decode
-from ottla.model.erasures import Erasure
+from ottla.model.erasures import Erasure, ReachKind, TopicReach
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
@@ -49,20 +49,17 @@ def kept_eraser(
 
 
 def _for_earlier_epochs(erasure: Erasure) -> Erasure:
-    if erasure.has_ranges and not erasure.has_times:
-        return replace(erasure, topics=())
-    topics = tuple(
-        replace(
-            topic,
-            partitions=tuple(
-                replace(each, leader_epoch=each.leader_epoch - 1, end_offset=INT64_MAX)
-                for each in topic.partitions
-                if each.start_offset == 0
-            ),
+    def widened(topic: TopicReach) -> TopicReach:
+        is_whole = erasure.covers_namesakes or erasure.seems_to_have_no_offsets(topic)
+        if topic.kind in {ReachKind.NAMED, ReachKind.SOURCE} and not is_whole:
+            return replace(topic, kind=ReachKind.SOURCE)  # only for what was derived from it
+        partitions = (
+            replace(each, leader_epoch=each.leader_epoch - 1, end_offset=INT64_MAX)
+            for each in topic.partitions
         )
-        for topic in erasure.topics
-    )
-    return replace(erasure, topics=topics)
+        return replace(topic, partitions=tuple(partitions))
+
+    return replace(erasure, topics=tuple(map(widened, erasure.topics)))
 
 
 def erase_kept(directory: Path, eraser: Eraser, *, file_system: FileSystem) -> Iterator[None]:

@@ -44,7 +44,7 @@ class _ErasesAllKeys(SimulatedCompactions):
 
 
 class _IgnoresLaterErasures(Selection):
-    def add_erasures(self, erasures: Iterable[Erasure]) -> None:
+    def add_erasures(self, erasures: Iterable[Erasure], cluster_id: str | None = None) -> None:
         pass
 
 
