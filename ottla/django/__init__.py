@@ -3,9 +3,10 @@
     INSTALLED_APPS += ["ottla.django"]
     TASKS = {"default": {"BACKEND": "ottla.django.OttlaBackend"}}
 
-``backend`` sends a task as the record that ``records`` defines. The command ``ottla_worker`` runs a
-:class:`~ottla.client.Worker` per queue, whose function is in ``execution``. Both
-store its state through ``results``.
+``backend`` sends a task as the record that ``records`` defines. In a database transaction,
+``commits`` first stores it in the ``outbox``. The command ``ottla_worker`` runs a
+:class:`~ottla.client.Worker` per queue, whose function is in ``execution``. Both store a task's
+state through ``results``.
 """
 
 from ottla.django.backend import OttlaBackend

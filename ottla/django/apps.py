@@ -1,4 +1,4 @@
-"""The Django application, which exists to provide the command ``ottla_worker``."""
+"""The Django application, which provides the command ``ottla_worker`` and the outbox's table."""
 
 from django.apps import AppConfig
 

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property, partial
+from operator import methodcaller
 from typing import Any, Final
 from uuid import uuid4
 
@@ -19,10 +20,9 @@ from django.utils import timezone
 
 from ottla.client.admin.queue_creation import ensure_queue
 from ottla.client.producer.task_producer import TaskProducer
-from ottla.client.results import is_outage
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
-from ottla.django.commits import send_on_commit
+from ottla.django.commits import Commits
 from ottla.django.framework import (
     BaseTaskBackend,
     InvalidTask,
@@ -38,11 +38,10 @@ from ottla.django.options import (
     stores_results,
     worker_options,
 )
-from ottla.django.records import TaskRecord, encode, import_task
+from ottla.django.outbox import Header
+from ottla.django.records import TaskRecord, decode, encode, import_task
 from ottla.django.results import (
-    ResultRecord,
     Results,
-    described,
     result_of,
     state_of,
     task_of,
@@ -94,8 +93,8 @@ class OttlaBackend(BaseTaskBackend):
     ) -> base.TaskResult:
         """Return when the task is replicated. Raises as ``Producer.send_and_wait``.
 
-        Inside a database transaction, its commit sends the task and raises instead. The
-        result's ``enqueued_at`` is ``None`` until then.
+        Inside a database transaction, the task is stored there instead, and sent after the commit.
+        The result's ``enqueued_at`` is ``None`` until then.
         """
         self.validate_task(task)
         _check_importable(task)
@@ -104,26 +103,37 @@ class OttlaBackend(BaseTaskBackend):
         )
         result = result_of(task, state_of(record, task.queue_name), self.alias)
         record = replace(record, args=result.args, kwargs=result.kwargs)  # checked and normalized
-        value, results = encode(record), self._results
-        sender, queue = _sender_of(self.options), self.ottla_queue(task.queue_name)
+        value = encode(record)
         update_result(result, enqueued_at=None)
 
-        def send() -> None:
-            state, due = state_of(record, task.queue_name), _due_time(task.run_after)
-            if results:  # first, so that a failure here means that the task was not sent
-                results.save(state)
-            try:
-                headers = [results.header(record.id)] if results else []
-                sender.call(_Sender.send, queue, value, headers, record.id, due)
-            except OttlaError as error:
-                if results and not is_outage(error):  # `enqueue` may have returned the result
-                    _fail_unsent(results, state, error)
-                raise
+        def send(row: Any, header: Header) -> None:  # noqa: ANN401 -- Django has no types
+            self._send_row(row, header, result if row.id == record.id else None)
+
+        add = methodcaller("add", record.id, self.alias, task.queue_name, value)
+        if not _shared_by(self.options).commits.enqueue(add, send):
+            self._send(record, task.queue_name, value, [])
             update_result(result, enqueued_at=record.enqueued_at)
             signals.task_enqueued.send(type(self), task_result=result)
-
-        send_on_commit(send, result)
         return result
+
+    def _send_row(self, row: Any, header: Header, result: base.TaskResult | None = None) -> None:  # noqa: ANN401
+        """Send a task of the outbox. A receiver's error must not make that count as failed."""
+        record = decode(value := bytes(row.value))
+        self._send(record, row.queue_name, value, [header])
+        state = state_of(record, row.queue_name)
+        with suppress(ImportError, InvalidTask):  # another version of the project has enqueued it
+            result = result or result_of(task_of(state, self.alias), state, self.alias)
+            update_result(result, enqueued_at=record.enqueued_at)
+            signals.task_enqueued.send_robust(type(self), task_result=result)
+
+    def _send(
+        self, record: TaskRecord, queue_name: str, value: bytes, headers: list[Header]
+    ) -> None:
+        if results := self._results:  # first, so that a failure means that the task was not sent
+            results.save(state_of(record, queue_name))
+            headers = [*headers, results.header(record.id)]
+        queue, due = self.ottla_queue(queue_name), _due_time(record.run_after)
+        _shared_by(self.options).sender.call(_Sender.send, queue, value, headers, record.id, due)
 
     def get_result(self, result_id: str) -> base.TaskResult:
         """Return a task's current state, or raise ``TaskResultDoesNotExist``."""
@@ -180,22 +190,22 @@ class _Sender:
         )
 
 
-_senders: Final[dict[str, LocalClient[_Sender]]] = {}
+class _Shared:
+    """What the backends with equal options share."""
 
-
-def _sender_of(options: Mapping[str, Any]) -> LocalClient[_Sender]:
-    key = repr(options)
-    if key not in _senders:
+    def __init__(self, options: Mapping[str, Any]) -> None:
         own = producer_options(options)
         read_settings(ProducerSettings, BOOTSTRAP_DEFAULT, own)  # raises before a commit would
-        _senders.setdefault(key, LocalClient(partial(_Sender, own)))
-    return _senders[key]
+        self.sender = LocalClient(partial(_Sender, own))
+        self.commits = Commits()
 
 
-def _fail_unsent(results: Results, state: ResultRecord, error: OttlaError) -> None:
-    failed = replace(state, status="FAILED", finished_at=timezone.now(), errors=[described(error)])
-    with suppress(OttlaError):
-        results.save(failed)
+_shared: Final[dict[str, _Shared]] = {}
+
+
+def _shared_by(options: Mapping[str, Any]) -> _Shared:
+    key = repr(options)
+    return _shared.get(key) or _shared.setdefault(key, _Shared(options))
 
 
 def _check_importable(task: base.Task) -> None:

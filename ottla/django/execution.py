@@ -6,6 +6,7 @@
 | names a task that raises             | is retried, and finally a dead letter             |
 | names what cannot be imported        | likewise, because a newer worker may have it      |
 | is malformed, or names anything else | is a dead letter at once                          |
+| repeats a task; see ``outbox``       | is finished without running                       |
 
 Signals report the status of an attempt. The stored status is that of the task, so it is ``READY``
 after a failure that is retried. An attempt waits for unavailable results, outside its time limit.
@@ -29,6 +30,7 @@ from ottla.client.results import until_stored
 from ottla.client.worker.job import Job, JobEnded, chosen_outcome
 from ottla.client.worker.time_limit import untimed
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, normalize_json, signals
+from ottla.django.outbox import is_duplicate
 from ottla.django.records import decode
 from ottla.django.results import (
     ResultRecord,
@@ -105,17 +107,22 @@ def run_task(backend: BaseTaskBackend, queue_name: str, value: bytes | None, job
         record = decode(value or b"")
     except (ValueError, RecursionError) as error:
         job.reject(f"the record is not a Django task: {why_invalid(error)}")
-    attempt = _Attempt(backend._results, state_of(record, queue_name), job)  # noqa: SLF001
+    close_old_connections()  # as Django does before and after each request
+    try:
+        if not is_duplicate(record.id, job.record.headers):
+            _attempt(backend, state_of(record, queue_name), job)
+    finally:
+        close_old_connections()
+
+
+def _attempt(backend: BaseTaskBackend, state: ResultRecord, job: Job) -> None:
+    attempt = _Attempt(backend._results, state, job)  # noqa: SLF001
     try:
         task = _import(attempt.state, backend.alias, job)
     except BaseException as error:
         attempt.save_failure(error)
         raise
-    close_old_connections()  # as Django does before and after each request
-    try:
-        _run(type(backend), result_of(task, attempt.state, backend.alias), attempt, job)
-    finally:
-        close_old_connections()
+    _run(type(backend), result_of(task, attempt.state, backend.alias), attempt, job)
 
 
 def _import(state: ResultRecord, alias: str, job: Job) -> base.Task:

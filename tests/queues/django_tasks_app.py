@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import sys
+import threading
 import time
 from importlib import import_module
 from pathlib import Path
@@ -97,7 +98,8 @@ renamed = task(plain)
 
 @receiver(connection_created)
 def connected(**_):
-    show("connected to the database")
+    if threading.current_thread().name != "ottla-outbox":
+        show("connected to the database")
 
 
 @receiver([signals.task_enqueued, signals.task_started, signals.task_finished])

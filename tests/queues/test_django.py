@@ -30,6 +30,7 @@ class Project:
     def __init__(self, broker, directory):
         self.broker, self.directory = broker, directory
         self.prefix = f"{uuid4().hex[:8]}."
+        self._queue = None
         self.configure()
 
     def configure(self, more="", queues=("default", "other"), **options):
@@ -41,9 +42,13 @@ class Project:
             f"DATABASES = {{'default': {database}, 'second': {database}}}\n{more}"
         )
 
+    def migrate(self):
+        self.finish("-m", "django", "migrate", status=0)
+
     def queue(self):
         """Create the default queue with three attempts and no back-off."""
-        return self.broker.queue(f"{self.prefix}default")
+        self._queue = self._queue or self.broker.queue(f"{self.prefix}default")
+        return self._queue
 
     def run(self, program, status=0):
         return self.finish("-c", PRELUDE + program, status=status)
@@ -90,7 +95,11 @@ def test_manual_works_in_a_new_project(ottla_broker, tmp_path):
         file.write(settings)
     (tmp_path / "accounts" / "tasks.py").write_text(tasks)
     (tmp_path / "accounts" / "invoices.py").write_text(invoices)
-    enqueuing += "from accounts.invoices import charge; charge.enqueue(5)"
+    enqueuing += "from accounts.invoices import charge; from django.db.transaction import atomic\n"
+    enqueuing += (
+        "from django.core.management import call_command; call_command('migrate', 'ottla')\n"
+    )
+    enqueuing += "atomic(charge.enqueue)(5)"
 
     with running(tmp_path, "manage.py", "shell", "-c", enqueuing) as shell:
         assert shell.process.wait(60) == 0, shell.output.read_text()
@@ -276,6 +285,8 @@ def run_transactions(project, program, status=0, **options):
     """The program can call `stored()`, which counts the tasks in the queue."""
     project.configure(**options)
     prelude = (
+        "from django.core.management import call_command; call_command('migrate', verbosity=0)\n"
+        "from ottla.django.models import OutboxTask; rows = OutboxTask.objects\n"
         "from django.db.transaction import *\nfrom ottla.client.blocking import Admin\n"
         f"def stored():\n  with Admin({project.broker.grpc!r}) as admin:\n"
         f"    return admin.describe_queue({project.queue().name!r}).waiting\n"
@@ -292,14 +303,14 @@ ON_COMMIT = {
             with atomic():
                 result = echo.enqueue()
             assert (stored(), result.status, result.enqueued_at) == (0, "READY", None)
-        assert stored() == 1 and result.enqueued_at
+        assert stored() == 1 and result.enqueued_at and not rows.exists()
     """,
     "a rollback drops it": """
         for is_rolled_back in True, False:
             with atomic():
                 echo.enqueue()
                 set_rollback(is_rolled_back)
-        assert stored() == 1
+        assert stored() == 1 and not rows.exists()
     """,
     "an inner rollback drops only its own": """
         with atomic():
@@ -322,7 +333,7 @@ ON_COMMIT = {
             with atomic(), atomic("second"):
                 echo.enqueue()
                 set_rollback(True, alias)
-        assert stored() == 0
+        assert stored() == 0 and not rows.exists()
     """,
     "aenqueue waits too": """
         from asgiref.sync import async_to_sync
@@ -344,16 +355,88 @@ def test_task_is_sent_on_commit(project, fact):
     run_transactions(project, ON_COMMIT[fact])
 
 
-def test_failure_after_the_commit_is_raised_and_names_the_task(project):
-    output = run_transactions(project, "with atomic(): echo.enqueue('x' * 20_000_000)", status=1)
+def test_missing_table_is_explained(project):
+    output = project.run("from django.db.transaction import *\natomic(echo.enqueue)()", status=1)
 
-    assert "is committed, but sending its task django_tasks_app.echo" in output
-    assert signals_of(output, "echo") == []
+    assert "run 'manage.py migrate --database default'" in output
+
+
+def test_migrations_match_the_model(project):
+    project.finish("-m", "django", "makemigrations", "--check", "--dry-run", "ottla", status=0)
+
+
+def run_left_tasks(project, count=1):
+    """Run a worker until some tasks have run, and return their sorted arguments."""
+    project.configure()
+    with project.worker() as worker:
+        worker.wait_for("echo [[", count)
+        assert worker.end() == 0
+    return sorted(re.findall(r'^echo \[\["(.*)"\]', worker.output.read_text(), re.MULTILINE))
 
 
 @pytest.mark.parametrize("block", ["", "with atomic(): "])
-def test_task_is_sent_at_once_without_autocommit(project, block):
-    run_transactions(project, f"set_autocommit(False)\n{block}assert echo.enqueue().enqueued_at")
+def test_task_of_a_manual_transaction_is_sent_only_if_that_commits(project, block):
+    run_transactions(
+        project,
+        "set_autocommit(False); rows.update(error='')\n"  # SQLite begins at the first write
+        f"{block}echo.enqueue('dropped')\nrollback()\n{block}echo.enqueue('kept')\ncommit()",
+    )
+
+    assert run_left_tasks(project) == ["kept"]
+
+
+def commit_in_an_outage(project):
+    unreachable = {"bootstrap_servers": f"127.0.0.1:{free_port()}", "connect_timeout_ms": 200}
+    program = "with atomic(): echo.enqueue('a'); echo.enqueue('b')"
+    return run_transactions(project, program, **unreachable)
+
+
+def test_commit_in_an_outage_waits_once_and_a_worker_sends_its_tasks(project):
+    assert commit_in_an_outage(project).count("waits in the table ottla_outbox") == 1
+
+    assert run_left_tasks(project, 2) == ["a", "b"]
+    run_transactions(project, "assert not rows.exists()")
+
+
+def test_later_commit_sends_the_tasks_that_were_left(project):
+    commit_in_an_outage(project)
+
+    run_transactions(
+        project,
+        "rows.update(due_ms=0); atomic(echo.enqueue)(); assert (stored(), rows.count()) == (3, 0)",
+    )
+
+
+def test_task_survives_a_crash_between_the_commit_and_sending(project):
+    program = "with atomic(): on_commit(lambda: os._exit(9)); echo.enqueue('kept')"
+    run_transactions(project, program, status=9)
+
+    assert run_left_tasks(project) == ["kept"]
+
+
+CRASH_AFTER_SENDING = """
+    signals.task_enqueued.connect(crashes := lambda **_: os._exit(9))
+    atomic(echo.enqueue)('once')
+"""
+
+
+def test_task_that_a_crash_has_queued_twice_runs_once(project):
+    run_transactions(project, CRASH_AFTER_SENDING, status=9)
+    run_transactions(
+        project, "rows.update(due_ms=0); atomic(echo.enqueue)('other'); assert stored() == 3"
+    )
+
+    output, letters = project.drain(project.queue())
+
+    assert (output.count('echo [["once"]'), letters) == (1, [])
+    run_transactions(project, "assert rows.get().value is None")
+
+
+def test_task_that_has_started_after_a_crash_is_not_sent_again(project):
+    run_transactions(project, CRASH_AFTER_SENDING, status=9)
+
+    assert run_left_tasks(project) == ["once"]
+    run_transactions(project, "assert not rows.exists()")
 
 
 def test_forked_web_server_processes_enqueue(project):
@@ -496,17 +579,23 @@ def test_resent_task_runs_again_and_replaces_its_failure(project):
         assert wait_for_result(project, "SUCCESSFUL")[0] == ["JobEnded"]
 
 
-def test_task_that_is_rejected_after_the_commit_fails(project):
+def test_task_that_is_rejected_after_the_commit_runs_when_the_cause_is_fixed(project):
     project.configure(store_results=True)
-    project.broker.queue(f"{project.prefix}default", max_message_bytes="1000")
+    queue = project.broker.queue(f"{project.prefix}default", max_message_bytes="1000")
+    project.migrate()
+    outbox = "from ottla.django.models import OutboxTask; rows = OutboxTask.objects\n"
 
     project.run(
-        "from django.db.transaction import atomic\n"
-        "with atomic(): Path('id').write_text(echo.enqueue('x' * 2000).id)",
-        status=1,
+        f"{outbox}from django.db.transaction import atomic\n"
+        "with atomic(): Path('id').write_text(echo.enqueue('x' * 2000).id)\n"
+        "assert 'max.message.bytes' in rows.get().error; rows.update(due_ms=0)"
     )
+    with Admin(project.broker.grpc) as admin:
+        larger = ConfigChange("max.message.bytes", "9000")
+        admin.alter_configs({ConfigResource.topic(queue.name): [larger]})
 
-    assert wait_for_result(project, "FAILED")[0] == ["MessageTooLargeError"]
+    with project.worker():
+        assert wait_for_result(project, "SUCCESSFUL")[0] == []
 
 
 def test_task_waits_for_unavailable_results_beyond_its_time_limit(project):

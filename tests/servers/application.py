@@ -10,8 +10,11 @@ import django
 from asgiref.sync import async_to_sync
 from celery import Celery
 from celery.app.backends import BACKEND_ALIASES
+from django.apps import apps
 from django.conf import settings
 from django.db import transaction
+from django.db.backends.signals import connection_created
+from django.dispatch import receiver
 from django.tasks import task
 from django.utils import timezone
 from kombu.exceptions import OperationalError
@@ -28,6 +31,7 @@ BOUNDED = {"max_block_ms": 10_000, "request_timeout_ms": 10_000, "delivery_timeo
 """The defaults of `Producer` are longer than a request. Celery has the limit of the manual."""
 
 settings.configure(
+    INSTALLED_APPS=["ottla.django"],
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
     TASKS={
         "default": {
@@ -65,6 +69,13 @@ def echo(text):
 def stored_echo(self, text):
     """The worker's own application has `rpc://`."""
     celery.backend.mark_as_done(self.request.id, text)
+
+
+@receiver(connection_created)
+def create_outbox(connection, **_):
+    """Each connection has its own database in memory."""
+    with connection.schema_editor() as editor:
+        editor.create_model(apps.get_model("ottla", "OutboxTask"))
 
 
 @task(queue_name="django")

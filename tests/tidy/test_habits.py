@@ -64,6 +64,8 @@ FOUND_BY_CONVENTION = {
     "ottla.__main__",
     "ottla.django.apps",
     "ottla.django.management.commands.ottla_worker",
+    "ottla.django.migrations.0001_initial",
+    "ottla.django.models",
     "ottla.loading.__main__",
 }
 

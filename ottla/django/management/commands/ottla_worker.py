@@ -16,6 +16,7 @@ from ottla.django.backend import OttlaBackend
 from ottla.django.execution import run_task
 from ottla.django.framework import base, task_backends
 from ottla.django.options import worker_options
+from ottla.django.outbox_watch import watching_outboxes
 from ottla.model.errors import OttlaError
 
 
@@ -50,7 +51,8 @@ class Command(BaseCommand):
                 Worker(backend.ottla_queue(name), partial(run_task, backend, name), **options)
                 for name in names
             ]
-            with _watching_ends(backend, names):
+            send = backend._send_row  # noqa: SLF001
+            with _watching_ends(backend, names), watching_outboxes(backend.alias, send):
                 asyncio.run(self._run(workers, names))
         except OttlaError as error:
             raise CommandError(str(error)) from error
