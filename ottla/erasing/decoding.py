@@ -10,18 +10,21 @@ from msgspec import Struct, field
 
 from ottla.model.registry import Registry, SchemaContent
 from ottla.record.builder import Headers
+from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.base import Codec, SchemaMismatchError
 from ottla.schemas.codec.formats import codec_for
 from ottla.schemas.codec.framing import SchemaId, frame_of
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, resolve, schema_in
 
-CODECS_MAX: Final = 64
-"""The parsed schemas that a process keeps."""
+KNOWN_IDS_MAX: Final = 64
+"""The ids whose codecs one decoder finds without decompressing their schemas."""
 
 _JSON_STARTS: Final = ("{", "[", '"')
 """Anything else is taken for plain text, so that the key ``1.10`` is not read as a number."""
 _ENVELOPE: Final = {"schema", "payload"}
 """How Kafka Connect's JSON converter wraps a key or value if it includes schemas."""
+
+_CODECS: Final[SchemaCache[ResolvedSchema, Codec]] = SchemaCache()
 
 
 def plain_content(content: bytes | None) -> object:
@@ -78,7 +81,7 @@ class ContentDecoder:
     def __init__(self, schemas: StoredSchemas | Registry) -> None:
         """A registry is read only if a record names a schema."""
         self._schemas = schemas
-        self._codec_of = lru_cache(CODECS_MAX)(self._new_codec)
+        self._codec_of = lru_cache(KNOWN_IDS_MAX)(self._new_codec)
 
     def __call__(
         self, content: bytes | None, headers: Headers, part: Literal["key", "value"]
@@ -93,8 +96,8 @@ class ContentDecoder:
     def _new_codec(self, schema_id: SchemaId) -> Codec | None:
         if isinstance(self._schemas, Registry):
             self._schemas = StoredSchemas.of(self._schemas)
-        schema = self._schemas.resolved(schema_id)
-        return None if schema is None else _parsed(schema)
-
-
-_parsed: Final = lru_cache(CODECS_MAX)(codec_for)
+        if (schema := self._schemas.resolved(schema_id)) is None:
+            return None
+        if (codec := _CODECS.get(schema)) is None:
+            _CODECS.put_for(schema, schema, codec := codec_for(schema))
+        return codec

@@ -31,8 +31,8 @@ def check_stuck(facts: Facts) -> Iterator[Finding]:
         problem=f"Erasure {newest.erasure_id} is not confirmed "
         f"{duration(facts.now_ms - newest.requested_at_ms)} after its request{others}. It waits "
         f"for {describe_holders(newest.holders)[0]}.",
-        remedy="Start the brokers that are down, or unregister those that will not return and wipe "
-        "their disks. The status shows what else it waits for.",
+        remedy="Start the brokers, loaders and applications that are down. Unregister brokers that "
+        "will not return, and wipe their disks. The status shows what else it waits for.",
         command=f"ottla erase status {newest.erasure_id}",
         topics=first_topics(topic.name for topic in newest.topics),
     )

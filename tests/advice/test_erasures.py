@@ -1,14 +1,22 @@
 """An erasure that cannot finish is reported, with commands that show its state or let it go on."""
 
+import asyncio
+
 import pytest
 
+from ottla.client import Admin as AsyncAdmin
 from ottla.client import NewTopic, OffsetRange
 from ottla.client.blocking import Admin, Producer
+from ottla.controller.requests import ReportCopy
 from ottla.health.erasure_checks import STUCK_MS
+from ottla.model.errors import PolicyViolationError
+from ottla.model.external_copies import COPY_TOPICS_MAX, TOPICS_PER_COPY_MAX
 from ottla.model.replacing import replace
 from ottla.testing.cluster_processes import ClusterProcesses
+from tests.access.test_external_copies import LOADER, catch_up
 from tests.advice.test_archive import archive, read
 from tests.advice.user import eventually
+from tests.controller.metadata import Metadata
 from tests.integration.test_archiving import ARCHIVED, cluster_in
 from tests.lost_chunks import lose_chunks
 
@@ -66,3 +74,36 @@ def test_erasure_that_waits_for_a_lost_chunk_is_done_after_its_repair(user, tmp_
 
         user.run("erase", "status", "--wait", "1m")
         assert read(cluster, 9) == [0, 1, *range(5, 10)]
+
+
+def rejection_of_too_many_copies():
+    metadata, topics = Metadata(), tuple(map(str, range(TOPICS_PER_COPY_MAX)))
+    copies = [
+        replace(LOADER, copy_id=f"{number:016}", topics=topics)
+        for number in range(COPY_TOPICS_MAX // TOPICS_PER_COPY_MAX + 1)
+    ]
+    for copy in copies[:-1]:
+        metadata.submit(ReportCopy(copy=copy))
+    with pytest.raises(PolicyViolationError) as rejected:
+        metadata.submit(ReportCopy(copy=copies[-1]))
+    return str(rejected.value)
+
+
+def test_erasure_is_done_when_the_retired_loader_is_forgotten(user):
+    async def report(address):
+        async with AsyncAdmin(address) as admin:
+            await catch_up(admin, replace(LOADER, name="old load", topics=("people",)))
+
+    with ClusterProcesses(size=1) as cluster:
+        user.connect_to(cluster.bootstrap)
+        user.run("topic", "create", "people")
+        asyncio.run(report(cluster.bootstrap))
+        user.run("erase", "people", "--key", "ann", "--yes")
+        status = user.run("erase", "status", status=1)
+        assert "the loader old load" in status
+
+        user.follow("cli/erase/status.py", "erase forget", status, "--yes")
+
+        user.run("erase", "status", "--wait", "1m")
+    too_many = rejection_of_too_many_copies()
+    assert user.copy("controller/external_copies.py", "erase forget", too_many)

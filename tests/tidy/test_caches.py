@@ -81,6 +81,7 @@ SMALL_ENTRIES = {
         "cluster/serving/schemas/candidate.py:_look_up",
         "controller/regrouping.py:_placements",
         "coordinator/mirrored_commits.py:rejection",
+        "erasing/decoding.py:_codec_of",
         "record/columns.py:split",
         "schemas/codec/avro.py:is_free",
         "schemas/codec/binding.py:(as_read, load)",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
@@ -58,6 +59,7 @@ def show_status(
         hidden = {each.erasure_id for each in older if each.is_done}
         shown = [each for each in statuses if each.erasure_id not in hidden]
         print_reports(await reports_of(admin, shown, backups), as_json=as_json)
+        _advise_on_copies(shown)
         if hidden:
             say(f"--all also shows {counted(len(hidden), 'older erasure')}, all done")
         if not statuses:
@@ -66,6 +68,15 @@ def show_status(
 
     check_locations(backups)
     return with_admin(connection, look)
+
+
+def _advise_on_copies(statuses: Sequence[ErasureStatus]) -> None:
+    names = dict.fromkeys(holder.name for each in statuses for holder in each.holders)
+    if name := next(filter(None, names), None):
+        say(
+            "a loader or application confirms an erasure while it runs. If the data of a place is "
+            f"permanently deleted, run `ottla erase forget {shlex.quote(printable(name))}`"
+        )
 
 
 def check_locations(backups: Sequence[str]) -> None:

@@ -37,7 +37,7 @@ async def _erase(servers, brokers):
 async def read(servers):
     async with Admin(servers) as admin:
         topics = list((await admin.describe_group("unstarted")).topics)
-        erasures = [each.erasure_id for each in await admin.describe_erasures()]
+        erasures = [each.erasure_id for each in await admin.describe_erasures(["ada"])]
     async with Consumer(
         "erased", bootstrap_servers=servers, auto_offset_reset="earliest"
     ) as reader:

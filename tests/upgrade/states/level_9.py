@@ -1,12 +1,42 @@
 """The state that 0.9.0 added."""
 
+import asyncio
+
+from ottla.client import Admin, Consumer, NewTopic, Producer, TopicSelection
+from ottla.client.admin.external_copies import report_copy
+from ottla.model.external_copies import CopyKind, ExternalCopy
+
+STOPPED = ExternalCopy(copy_id="l" * 16, kind=CopyKind.LOADER, name="stopped", topics=("by-field",))
+
 
 async def write(servers, kafka, brokers, round_):
-    pass
+    if not round_:
+        await _erase_by_field(servers, brokers)
+
+
+async def _erase_by_field(servers, brokers):
+    async with Admin(servers) as admin, Producer(servers) as producer:
+        await admin.create_topics([NewTopic("by-field", 1, brokers)])
+        for customer in (7, 8):
+            await producer.send_and_wait("by-field", {"customer": customer})
+        await report_copy(admin, STOPPED, cluster_id="")
+        selection = TopicSelection(topic="by-field", path="customer", values=("7",))
+        await admin.erase(selections=[selection], erasure_id="seven")
+        async with asyncio.timeout(60):
+            while len((await admin.describe_erasures(["seven"]))[0].holders) > 1:  # noqa: ASYNC110
+                await asyncio.sleep(0.2)
 
 
 async def read(servers):
-    return {}
+    async with Admin(servers) as admin:
+        (status,) = await admin.describe_erasures(["seven"])
+    async with Consumer(
+        "by-field", bootstrap_servers=servers, auto_offset_reset="earliest"
+    ) as reader:
+        first_kept = (await anext(reader)).offset
+    copies = [each.name for each in status.holders if each.name == STOPPED.name]
+    assert (status.topics[0].path, copies, first_kept) == ("customer", ["stopped"], 1)
+    return {"erased field": status.topics[0].path, "copies": copies}
 
 
 async def load(servers, name, stop, replicas):

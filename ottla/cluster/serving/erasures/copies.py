@@ -68,7 +68,7 @@ class Copies:
         if not copies:
             raise ResourceNotFoundError(
                 f"no backups, loader or application has the name {name[:300]!r}; "
-                "specify it as `ottla erase status` shows it"
+                "specify it as an erasure's status shows it"
             )
         for each in copies:
             await self._check_rights(each, Operation.DELETE)
