@@ -12,7 +12,8 @@ The voters, the controller, moves of replicas in progress and the archive belong
 brokers, and are not restored.
 
 Erasures are restored, also later ones. New records get higher leader epochs than any erasure
-reaches, because they may take the offsets of records that the backup lacks.
+reaches, because they may take the offsets of records that the backup lacks. The source's external
+copies still have its records, so the restored cluster's erasures wait for them too.
 
 ``__transaction_state`` is not restored. No transaction is open in the restored logs, and a producer
 of the source cannot commit a transaction of which the backup has only a part.
@@ -161,6 +162,7 @@ def restored_metadata(
         data_protection=image.data_protection,
         registry=_restored_registry(image),
         erasures=image.erasures,
+        external_copies=image.external_copies,
         metadata_level=image.metadata_level,
     )
     next_producer_id = ProducerId(source.next_producer_id + PRODUCER_IDS_SKIPPED)

@@ -148,6 +148,7 @@ def test_every_part_of_the_metadata_is_either_restored_or_left_out_on_purpose():
     restored = {
         *("topics", "topic_names", "broker_configs", "group_configs", "client_quotas", "acls"),
         *("user_credentials", "data_protection", "registry", "erasures", "metadata_level"),
+        "external_copies",
     }
     of_the_source = {
         *("cluster_id", "metadata_offset", "controller_id", "controller_epoch", "brokers"),
@@ -347,9 +348,9 @@ async def test_restored_topic_keeps_its_settings_and_log_append_times(world, sou
 
     assert await source.contents("copy") == await source.contents("stamped")
     original = await configs_of(source, ConfigResource.topic("stamped"))
-    assert await configs_of(source, ConfigResource.topic("copy")) == original | {
-        "retention.ms": "-1"
-    }
+    restored = await configs_of(source, ConfigResource.topic("copy"))
+    assert restored.pop("restore.source")
+    assert restored == original | {"retention.ms": "-1"}
 
 
 @slow
