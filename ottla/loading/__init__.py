@@ -6,5 +6,6 @@ task of Kafka Connect runs as a child process (``LoaderTask.java``). Read it in 
 * ``messages.py`` and ``__main__.py``: what the task and the loader tell each other.
 * ``loader.py``: which topics are read, and from where; ``ledger.py`` stores that.
 * ``topic_copy.py``: writes one topic's records; ``migration.py`` creates and alters its table.
+* ``erasures.py``: applies erasures, for which ``row_origins.py`` stores the record of each row.
 * ``decoding.py``, ``shapes.py`` and ``schema_shapes.py``: the rows and columns of records.
 """

@@ -62,8 +62,8 @@ class Changes:
     deleted: dict[str, Row] = field(default_factory=dict)
     written: dict[str, Row] = field(default_factory=dict)
 
-    def add(self, key: object, value: object) -> None:
-        """Add a record. :exc:`ValueError` if it is not a row of the table."""
+    def add(self, key: object, value: object) -> str:
+        """Add a record; return its row's id. :exc:`ValueError` if it is not a row of the table."""
         source = key if value is None else value
         primary_key = self.table.primary_key
         if not isinstance(source, Mapping) or not source.keys() >= set(primary_key):
@@ -80,6 +80,7 @@ class Changes:
             if self.table.omitted_as_null:
                 row.update(self.table.nulls_for(source))
             row.update(self.table.row_of(source))
+        return row_id
 
     def statements(self) -> Iterator[tuple[str, list[str]]]:
         """Yield each statement with its parameters."""

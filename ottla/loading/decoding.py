@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -131,7 +132,7 @@ class Decoder:
                 "or add the loader again with --replace and --schema-registry URL"
             )
         urls = [url for url in urls if url.startswith(f"{scheme}:")] or urls
-        return SchemaRegistry(",".join(urls), **options, **_credentials(kafka))
+        return SchemaRegistry(",".join(urls), **options, **credentials(kafka))
 
 
 def _frame(record: Record, content: bytes, part: Part) -> Frame | None:
@@ -145,8 +146,8 @@ def _frame(record: Record, content: bytes, part: Part) -> Frame | None:
     return frame
 
 
-def _credentials(kafka: dict[str, str]) -> dict[str, Any]:
-    """Return the arguments of a registry's client for the settings of a Java client."""
+def credentials(kafka: Mapping[str, str]) -> dict[str, Any]:
+    """Return the arguments of Ottla's clients for the settings of a Java client."""
     login = re.findall(
         r'\b(username|password)="((?:[^"\\]|\\.)*)"', kafka.get("sasl.jaas.config", "")
     )
@@ -156,4 +157,6 @@ def _credentials(kafka: dict[str, str]) -> dict[str, Any]:
         if "ssl.keystore.key" in kafka:  # from 'ottla connect up --certs'
             found["ssl_certificate_location"] = ca.with_name("client.pem")
             found["ssl_key_location"] = ca.with_name("client-key.pem")
+    if kafka.get("ssl.keystore.type") == "PEM" and (both := kafka.get("ssl.keystore.location")):
+        found["ssl_certificate_location"] = found["ssl_key_location"] = Path(both)
     return found

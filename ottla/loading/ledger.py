@@ -2,6 +2,8 @@
 
 A topic's offsets are stored in the transaction of its rows. So each record is applied exactly once,
 also if the destination is restored from a backup. ``Loads.java`` reads the problems from here.
+
+All tables of the schema are created at once, because ``pg_restore --clean`` fails at a later one.
 """
 
 from __future__ import annotations
@@ -13,6 +15,8 @@ import msgspec
 from psycopg import Connection
 from psycopg.sql import Literal
 
+from ottla.client.admin.external_copies import new_copy_id
+from ottla.loading import row_origins
 from ottla.loading.shapes import UNDECLARED, Shape
 
 _CREATE: Final = """
@@ -21,17 +25,44 @@ CREATE TABLE ottla.loads (
   shape jsonb NOT NULL DEFAULT '{}', offsets jsonb NOT NULL DEFAULT '{}', problem text,
   followed_at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (loader, topic))"""
 
+_HAS_ERASURES: Final = """
+SELECT FROM pg_attribute WHERE attrelid = 'ottla.loads'::regclass AND attname = 'table_id'"""
+_ADD_ERASURES: Final = f"""
+ALTER TABLE ottla.loads ADD table_id bigint NOT NULL DEFAULT random() * 2 ^ 53,
+  ADD created_ms bigint NOT NULL DEFAULT 0, ADD untracked jsonb NOT NULL DEFAULT '{{}}',
+  ADD cluster_id text NOT NULL DEFAULT '', ADD erasures_applied integer NOT NULL DEFAULT 0;
+UPDATE ottla.loads SET untracked = offsets;
+CREATE TABLE IF NOT EXISTS ottla.loaders (loader text PRIMARY KEY, copy_id text NOT NULL);
+{row_origins.CREATE}"""  # noqa: S608 -- constants
+"""What a ledger of 0.8.0 lacks."""
+
 _EXISTS: Final = "(table_name IS NULL OR to_regclass(table_name) IS NOT NULL)"
 _ENTRIES: Final = f"""
 SELECT topic, json_build_object(
   'topic_id', topic_id, 'table', table_name, 'shape', shape, 'offsets', offsets,
+  'table_id', table_id, 'created_ms', created_ms, 'untracked', untracked,
+  'cluster_id', cluster_id, 'erasures_applied', erasures_applied,
   'problem', problem, 'unfollowed_ms', 1000 * extract(epoch FROM now() - followed_at))::text
 FROM ottla.loads WHERE loader = $1 AND {_EXISTS}"""  # noqa: S608 -- constants
 
 _STORE: Final = """
-INSERT INTO ottla.loads (loader, topic, topic_id, table_name, shape, offsets)
-VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (loader, topic) DO UPDATE
-SET topic_id = $3, table_name = $4, shape = $5, offsets = $6, problem = NULL"""
+INSERT INTO ottla.loads (loader, topic, topic_id, table_name, shape, offsets, untracked,
+  table_id, created_ms, cluster_id, erasures_applied)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT (loader, topic) DO UPDATE
+SET topic_id = $3, table_name = $4, shape = $5, offsets = $6, untracked = $7, table_id = $8,
+  created_ms = $9, cluster_id = $10, erasures_applied = $11, problem = NULL"""
+
+_FORGET_DROPPED: Final = f"""
+WITH RECURSIVE ids(id) AS (
+  SELECT min(table_id) FROM ottla.origins
+  UNION ALL
+  SELECT (SELECT min(table_id) FROM ottla.origins WHERE table_id > id) FROM ids WHERE id IS NOT NULL
+)
+DELETE FROM ottla.origins WHERE table_id = ANY(ARRAY(
+  SELECT id FROM ids WHERE id NOT IN (
+    SELECT table_id FROM ottla.loads WHERE CASE WHEN loader = $1 THEN {_EXISTS} ELSE true END)))
+"""  # noqa: S608 -- constants
+"""The recursion finds the ids by the index, without reading every origin."""
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,13 +77,21 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     problem: str | None = None
     unfollowed_ms: float = 0
     """The time since the loader last followed the topic, to within a minute."""
+    table_id: int = 0
+    """Identifies the table in ``ottla.origins``."""
+    created_ms: int = 0
+    untracked: dict[int, int] = {}
+    """The offsets up to which 0.8.0 has loaded rows, which have no origins."""
+    cluster_id: str = ""
+    erasures_applied: int = 0
+    """How many of that cluster's erasures, oldest first, the table has applied."""
 
 
 class Ledger:
     """The entries of one loader."""
 
     def __init__(self, connection: Connection, loader: str) -> None:
-        """Create the table unless it exists."""
+        """Create the tables unless they exist."""
         self._connection = connection
         self._loader = loader
         with connection.transaction():
@@ -60,10 +99,18 @@ class Ledger:
             create_schema(connection, "ottla")
             if connection.execute("SELECT WHERE to_regclass('ottla.loads') IS NULL").rowcount:
                 connection.execute(_CREATE)
+            if not connection.execute(_HAS_ERASURES).rowcount:
+                connection.execute(_ADD_ERASURES)
+            ((self.copy_id,),) = connection.execute(
+                "INSERT INTO ottla.loaders VALUES ($1, $2) ON CONFLICT (loader) "
+                "DO UPDATE SET loader = $1 RETURNING copy_id",
+                [loader, new_copy_id()],
+            )
 
-    def entries(self) -> dict[str, Entry]:
+    def entries(self, only: str | None = None) -> dict[str, Entry]:
         """Return the entries by topic."""
-        rows = self._connection.execute(_ENTRIES, [self._loader])
+        query = f"{_ENTRIES} AND topic = coalesce($2, topic)"
+        rows = self._connection.execute(query, [self._loader, only])
         return {topic: msgspec.json.decode(text, type=Entry) for topic, text in rows}
 
     def lock(self, topic: str) -> Entry:
@@ -74,9 +121,38 @@ class Ledger:
 
     def store(self, topic: str, entry: Entry) -> None:
         """Store an entry, and clear its problem."""
-        shape, offsets = (msgspec.json.encode(x).decode() for x in (entry.shape, entry.offsets))
-        values = [self._loader, topic, entry.topic_id, entry.table, shape, offsets]
-        self._connection.execute(_STORE, values)
+        values = [self._loader, topic, entry.topic_id, entry.table]
+        values += map(_json, (entry.shape, entry.offsets, entry.untracked))
+        numbers = [entry.table_id, entry.created_ms, entry.cluster_id, entry.erasures_applied]
+        self._connection.execute(_STORE, [*values, *numbers])
+
+    def store_progress(self, topic: str, cluster_id: str, erasures_applied: int) -> None:
+        """Store only the count of erasures."""
+        self._connection.execute(self.confirming(topic, cluster_id, erasures_applied))
+
+    def confirming(self, topic: str, cluster_id: str, erasures_applied: int) -> str:
+        """Return the statement that stores the count of erasures."""
+        return (
+            f"UPDATE ottla.loads SET cluster_id = {self._literal(cluster_id)}, "  # noqa: S608 -- quoted
+            f"erasures_applied = {erasures_applied:d} WHERE {self._row(topic)}"
+        )
+
+    def clear_problem(self, topic: str) -> None:
+        """Remove a problem, which may quote an erased record. One that lasts is noted again."""
+        self._connection.execute(
+            "UPDATE ottla.loads SET problem = NULL, followed_at = now() "
+            "WHERE loader = $1 AND topic = $2 AND problem IS NOT NULL",
+            [self._loader, topic],
+        )
+
+    def forget_dropped_tables(self) -> None:
+        """Remove the origins of their rows, and the problems that have no table; both have keys."""
+        self._connection.execute(_FORGET_DROPPED, [self._loader])
+        self._connection.execute(
+            "UPDATE ottla.loads SET problem = NULL WHERE problem IS NOT NULL "
+            "AND CASE WHEN loader = $1 THEN to_regclass(table_name) IS NULL END",
+            [self._loader],
+        )
 
     def owner(self, table: str) -> tuple[str, str] | None:
         """Return the loader and the topic that fill a table, unless it was dropped."""
@@ -114,11 +190,20 @@ class Ledger:
 
     def skipping(self, topic: str, partition: int, offset: int) -> str:
         """Return the statement with which a user skips a record."""
-        loader, topic = (Literal(x).as_string(self._connection) for x in (self._loader, topic))
         return (
             f"UPDATE ottla.loads SET offsets = offsets || jsonb_build_object({partition}, "  # noqa: S608 -- only shown
-            f"{offset + 1}), problem = NULL WHERE loader = {loader} AND topic = {topic}"
+            f"{offset + 1}), problem = NULL WHERE {self._row(topic)}"
         )
+
+    def _row(self, topic: str) -> str:
+        return f"loader = {self._literal(self._loader)} AND topic = {self._literal(topic)}"
+
+    def _literal(self, text: str) -> str:
+        return str(Literal(text).as_string(self._connection))
+
+
+def _json(value: object) -> str:
+    return msgspec.json.encode(value).decode()
 
 
 def create_schema(connection: Connection, quoted_name: str) -> None:

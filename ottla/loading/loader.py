@@ -18,11 +18,14 @@ import psycopg
 
 from ottla.connect.loaders import Target
 from ottla.loading.changes import reason_of
+from ottla.loading.cluster import Cluster, GrpcCluster
 from ottla.loading.decoding import Decoder
+from ottla.loading.erasures import Erasures
+from ottla.loading.errors import MovedError, StoppedError
 from ottla.loading.ledger import Entry, Ledger
 from ottla.loading.messages import Batch, Position, Record, Reply, Start, Topic
 from ottla.loading.table import NoPrimaryKeyError, NoTableError
-from ottla.loading.topic_copy import MovedError, StoppedError, TopicCopy
+from ottla.loading.topic_copy import TopicCopy
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.record.captured_tables import TABLES_TOPIC, CapturedTable, captured_tables
@@ -60,10 +63,19 @@ _log: Final = logging.getLogger(__name__)
 class Loader:
     """Raises :exc:`psycopg.Error` if it cannot connect at first, or cannot use its ledger."""
 
-    def __init__(self, start: Start, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        start: Start,
+        clock: Callable[[], float] = time.monotonic,
+        cluster: Cluster | None = None,
+    ) -> None:
         self._target = Target.of(start.config)
         self._decoder = Decoder(start)
         self._clock = clock
+        self._cluster = cluster or GrpcCluster(start.kafka)
+        self._erasures = Erasures(self._cluster, self._target, self._decoder, clock)
+        self._unerased: dict[str, float] = {}
+        """When to retry each table that has failed to apply an erasure."""
         self._topics: dict[str, Topic] = {}
         self._descriptions: dict[str, CapturedTable] = {}
         self._followed: dict[str, TopicCopy] = {}
@@ -75,6 +87,7 @@ class Loader:
     def close(self) -> None:
         """Disconnect."""
         self._connection.close()
+        self._cluster.close()
 
     def load(self, batch: Batch) -> Reply:
         """Write the records of the topics that are followed."""
@@ -83,6 +96,8 @@ class Loader:
         for record in batch.records:
             by_topic[record.topic].append(record)
         descriptions = by_topic.pop(TABLES_TOPIC, [])
+        if batch.brokers is not None:
+            self._cluster.locate(batch.brokers)
         if batch.assignment is not None:
             self._assign(batch.assignment, reply)
         elif descriptions:
@@ -108,6 +123,7 @@ class Loader:
         self._topics = {name: topic for name, topic in topics.items() if name != TABLES_TOPIC}
         self._followed.clear()
         self._retry_at_s.clear()
+        self._erasures.reassign()
         if TABLES_TOPIC in topics:
             starts = [Position(TABLES_TOPIC, n, 0) for n in topics[TABLES_TOPIC].partitions]
             reply.seek += starts
@@ -128,6 +144,7 @@ class Loader:
             if self._clock() < self._reconnect_at_s:
                 return
             self._connect()
+        self._erase()
         for name, records in by_topic.items():
             if copy := self._followed.get(name):
                 with self._stopping(name):
@@ -138,9 +155,23 @@ class Loader:
         if self._clock() >= self._check_at_s:
             self._check()
         for name in sorted(self._topics.keys() - self._followed.keys()):
-            if self._clock() >= self._retry_at_s.get(name, 0):
+            is_free = self._erasures.allows_loading(name) and name not in self._unerased
+            if is_free and self._clock() >= self._retry_at_s.get(name, 0):
                 with self._stopping(name):
                     self._follow(name, reply)
+
+    def _erase(self) -> None:
+        """Apply new erasures. A table that fails to do so is stopped."""
+        if (lacking := self._erasures.ask(self._ledger, self._topics)) is None:
+            return
+        self._unerased = {name: at_s for name, at_s in self._unerased.items() if name in lacking}
+        for name in lacking:
+            if self._clock() >= self._unerased.get(name, 0):
+                self._unerased[name] = self._clock() + RETRY_S
+                with self._stopping(name):
+                    topic = self._topics.get(name)
+                    self._erasures.apply(self._connection, self._ledger, name, topic)
+                    del self._unerased[name]
 
     def _follow(self, name: str, reply: Reply) -> None:
         copy = TopicCopy(
@@ -151,6 +182,7 @@ class Loader:
             connection=self._connection,
             ledger=self._ledger,
             decoder=self._decoder,
+            erasures=self._erasures,
         )
         copy.start()
         self._followed[name] = copy
@@ -195,7 +227,8 @@ class Loader:
         self._ledger.note_problem(name, problem)
         if self._problems.get(name) != problem:
             self._problems[name] = problem
-            _log.warning("topic %s is stopped: %s", name, problem)
+            # The problem may quote a record, and an erasure does not reach the log.
+            _log.warning("topic %s is stopped; 'ottla connect list' shows why", name)
 
 
 def _positions(copy: TopicCopy) -> list[Position]:

@@ -41,11 +41,21 @@ class Record(msgspec.Struct, array_like=True, gc=False):
     headers: dict[str, bytes | None]
 
 
+class Brokers(msgspec.Struct, kw_only=True):
+    """The task's cluster."""
+
+    cluster_id: str = ""
+    grpc_servers: str = ""
+    """Empty if the brokers do not state them."""
+
+
 class Batch(msgspec.Struct, kw_only=True):
     """The records of one poll."""
 
     assignment: dict[str, Topic] | None = None
     """All topics, after a rebalance; the consumer's positions are then unknown."""
+    brokers: Brokers | None = None
+    """If the task has looked them up again."""
     records: list[Record] = []
 
 

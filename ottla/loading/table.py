@@ -150,7 +150,7 @@ class Table:
 
     def deletion(self) -> str:
         """Return the statement that deletes the rows with these keys."""
-        given = self._given(self.primary_key)
+        given = self.given(self.primary_key)
         return f"WITH {given} DELETE FROM {self.name} AS t USING given WHERE {self._same_key()}"  # noqa: S608 -- names are quoted
 
     def writes(self, names: Sequence[str]) -> list[str]:
@@ -158,7 +158,7 @@ class Table:
 
         ``ON CONFLICT`` would check ``NOT NULL`` for the columns that a change leaves out.
         """
-        given, same_key = self._given(names), self._same_key()
+        given, same_key = self.given(names), self._same_key()
         columns = [self.columns[name] for name in names if not self.columns[name].is_generated]
         changed = [quoted(each.name) for each in columns if not (each.is_key or each.is_identity)]
         changes = ", ".join(f"{name} = given.{name}" for name in changed)
@@ -171,7 +171,8 @@ class Table:
         )
         return [update, insert] if changed else [insert]
 
-    def _given(self, names: Sequence[str]) -> str:
+    def given(self, names: Sequence[str]) -> str:
+        """Return the query ``given``, which has these columns of the parameter's rows."""
         selected, declared = [], []
         for column in map(self.columns.__getitem__, names):
             name = quoted(column.name)

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import re
+import secrets
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 from psycopg import Connection
 
 from ottla.connect.loaders import Target
-from ottla.loading import migration, row_keys
+from ottla.loading import migration, row_keys, row_origins
 from ottla.loading.changes import Changes, RowRejectedError, apply_in_order, rejecting_rows
 from ottla.loading.decoding import Decoder, Row
+from ottla.loading.erasures import Erasures
+from ottla.loading.errors import MovedError, StoppedError
 from ottla.loading.growth import checked_name, grow
 from ottla.loading.ledger import Entry, Ledger, create_schema
 from ottla.loading.messages import Record, Topic
@@ -26,12 +30,10 @@ _UNFOLLOWED_MIN_MS: Final = 300_000
 """The ledger notes only once per minute that a topic is followed."""
 
 
-class StoppedError(Exception):
-    """The topic cannot be loaded; the message has the reason and the remedy."""
-
-
-class MovedError(Exception):
-    """The destination has other offsets than the consumer: a user or another task changed them."""
+class _Pair(NamedTuple):
+    record: Record
+    key: object
+    value: dict[str, Any] | None
 
 
 @dataclass(slots=True, kw_only=True)
@@ -45,6 +47,7 @@ class TopicCopy:
     connection: Connection
     ledger: Ledger
     decoder: Decoder
+    erasures: Erasures
     offsets: dict[int, int] = field(default_factory=dict)
 
     def start(self) -> None:
@@ -58,7 +61,7 @@ class TopicCopy:
                 raise StoppedError(_about_other_topic("was deleted and created again", entry))
             elif self.may_miss_deletions(entry):
                 self.connection.execute(f"DELETE FROM {entry.table}")  # noqa: S608 -- quoted
-                entry = replace(entry, offsets={})
+                entry = replace(entry, offsets={}, untracked={})
                 self.ledger.store(self.name, entry)
             self.ledger.note_followed([self.name])
         self.offsets = entry.offsets
@@ -91,23 +94,24 @@ class TopicCopy:
             ) from error
 
     def _write(self, records: Sequence[Record]) -> None:
-        rows = [self.decoder.row(each) for each in records if not self._is_superseded(each)]
+        remaining = self.erasures.of(self.name).remaining(self.topic.id, records)
+        rows = [self.decoder.row(each) for each in remaining if not self._is_superseded(each)]
         rows = [each for each in rows if not each.shape.is_superseded]
         written = [each for each in rows if each.value is not None or self._is_of_events]
         shapes = {id(each.shape): each.shape for each in written}
         entry = self._prepare(list(shapes.values()), next(iter(written), None))
         if entry.table is None:
-            self._commit(records, [])
+            self._commit(records, None, [])
             return
         table = read_table(self.connection, entry.table)
         pairs = list(self._pairs(table, entry.shape, rows))
         try:
             with rejecting_rows():
-                self._commit(records, [_changes(table, pairs)])
+                self._commit(records, table, pairs)
         except RowRejectedError:
-            if not grow(self.connection, table, (value for _, value in pairs), {}):
+            if not grow(self.connection, table, (each.value for each in pairs), {}):
                 raise
-            self._commit(records, [_changes(read_table(self.connection, entry.table), pairs)])
+            self._commit(records, read_table(self.connection, entry.table), pairs)
 
     @property
     def _is_of_events(self) -> bool:
@@ -121,13 +125,19 @@ class TopicCopy:
             return False
         return record.offset < (self.description.current_from or {}).get(record.partition, 0)
 
-    def _commit(self, records: Sequence[Record], changes: Sequence[Changes]) -> None:
+    def _commit(
+        self, records: Sequence[Record], table: Table | None, pairs: Sequence[_Pair]
+    ) -> None:
         offsets = self.offsets | {each.partition: each.offset + 1 for each in records}
         with self.connection.transaction():
             entry = self._locked_entry()
             if any(each.offset < self.offsets.get(each.partition, 0) for each in records):
                 raise StoppedError(_about_other_topic("has lost records that were loaded", entry))
-            apply_in_order(self.connection, changes)
+            if table is not None:
+                changes = Changes(table)
+                last = {changes.add(key, value): record for record, key, value in pairs}
+                apply_in_order(self.connection, [changes])
+                row_origins.store(self.connection, entry.table_id, changes, last)
             self.ledger.store(self.name, replace(entry, offsets=offsets))
         self.offsets = offsets
 
@@ -166,6 +176,15 @@ class TopicCopy:
         schema = checked_name(self.target.schema or shape.schema or "public")
         name = shape.name if shape.is_captured else re.sub(r"[.-]", "_", self.name)
         table = f"{schema}.{checked_name(name)}"
+        entry = replace(
+            entry,
+            table_id=1 + secrets.randbits(62),
+            created_ms=time.time_ns() // 1_000_000,
+            untracked={},
+            cluster_id=self.erasures.cluster_id,
+            erasures_applied=self.erasures.known_for(self.name),
+        )
+        self.ledger.forget_dropped_tables()
         remedy = "or load this topic into another schema with --schema"
         if owner := self.ledger.owner(table):
             raise StoppedError(
@@ -191,23 +210,21 @@ class TopicCopy:
         columns = self.target.key or (list(key) if isinstance(key, dict) and key else [KEY])
         return row_keys.key_types(columns, key, first.value or {}) | shape.types, columns
 
-    def _pairs(
-        self, table: Table, newest: Shape, rows: Sequence[Row]
-    ) -> Iterator[tuple[object, dict[str, Any] | None]]:
+    def _pairs(self, table: Table, newest: Shape, rows: Sequence[Row]) -> Iterator[_Pair]:
         """Yield the key and the value of each change, with the table's names."""
         captured = newest.types.keys() if newest.is_captured else None
         for row in rows:
             if captured is None:
-                yield self._plain_pair(table, newest, row)
+                yield _Pair(row.record, *self._plain_pair(table, newest, row))
             elif row.value is None:
                 if row_keys.is_current_key(newest, key := self.decoder.key(row.record)):
-                    yield key, None
+                    yield _Pair(row.record, key, None)
             elif not row.shape.is_captured:
-                yield None, row.value
+                yield _Pair(row.record, None, row.value)
             elif row.shape.version == newest.version:  # older rows are written again
                 for name in row.value.keys() - captured:  # a new version follows
                     del row.value[name]
-                yield None, row.value
+                yield _Pair(row.record, None, row.value)
 
     def _plain_pair(
         self, table: Table, newest: Shape, row: Row
@@ -228,13 +245,6 @@ class TopicCopy:
         for name in table.without_default:  # a record is a whole row
             value.setdefault(name, None)
         return None, value
-
-
-def _changes(table: Table, pairs: Sequence[tuple[object, object]]) -> Changes:
-    changes = Changes(table)
-    for key, value in pairs:
-        changes.add(key, value)
-    return changes
 
 
 def _about_other_topic(event: str, entry: Entry) -> str:

@@ -3,22 +3,23 @@
 import json
 import sys
 from collections import defaultdict
-from itertools import count
 from pathlib import Path
+from uuid import uuid4
 
 import psycopg
 import pytest
 
 from ottla.connect import loaders
+from ottla.loading.erased_records import topic_id_text
 from ottla.loading.loader import RETRY_S, Loader
 from ottla.loading.messages import Batch, Record, Start, Topic
 from ottla.record.captured_tables import TABLES_TOPIC
+from tests.loading.fake_cluster import FakeCluster
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres
 
 DAY_MS = 86_400_000
-_NUMBERS = count()
 
 
 class Task:
@@ -29,7 +30,8 @@ class Task:
         self.connection = psycopg.connect(address, autocommit=True)
         self.sql = self.connection.execute
         self.logs = defaultdict(list)
-        self.topics = {}
+        self.topics, self.topic_ids = {}, {}
+        self.cluster = FakeCluster()
         self.loader = None
         self.now_s = 0.0
 
@@ -40,7 +42,9 @@ class Task:
         if connector:
             source = {"connector.class": "ottla.connect.PostgresSource", "topic.prefix": connector}
             config |= loaders.tables_config(connector, source, config)
-        self.loader = Loader(Start(config={"name": name, **config}), lambda: self.now_s)
+        self.loader = Loader(
+            Start(config={"name": name, **config}), lambda: self.now_s, self.cluster
+        )
         self.assigned, self.positions, self.paused = None, defaultdict(int), []
         return self
 
@@ -50,18 +54,27 @@ class Task:
 
     def create(self, topic, policy="delete"):
         self.logs[topic, 0], self.logs[topic, 1] = [], []
+        self.topic_ids[topic] = uuid4()
         self.topics[topic] = Topic(
-            id=str(next(_NUMBERS)),
+            id=topic_id_text(self.topic_ids[topic]),
             partitions=[0, 1],
             cleanup_policy=policy,
             delete_retention_ms=DAY_MS,
         )
 
-    def send(self, topic, value, key=None, headers=(), partition=0):
+    def send(self, topic, value, key=None, headers=(), partition=0, *, at_ms=1000):
         if topic not in self.topics:
             self.create(topic, "compact" if topic.startswith("shop.") else "delete")
         log, headers = self.logs[topic, partition], dict(headers)
-        log.append(Record(topic, partition, len(log), 1000, _bytes(key), _bytes(value), headers))
+        log.append(Record(topic, partition, len(log), at_ms, _bytes(key), _bytes(value), headers))
+
+    def erase(self, topic, *, from_replicas=True, **selection):
+        """Record an erasure. The topic then loses all records, which no loader may depend on."""
+        logs = [self.logs[topic, partition] for partition in (0, 1)]
+        compacted = self.topics[topic].cleanup_policy == "compact"
+        self.cluster.erase(topic, self.topic_ids[topic], map(len, logs), compacted, **selection)
+        for log in logs if from_replicas else ():
+            log[:] = [None] * len(log)
 
     def run(self, poll_records=1000):
         """Poll until the loader has had time to retry, and nothing more can be read."""
@@ -77,7 +90,7 @@ class Task:
             if topic not in self.paused:
                 taken = log[self.positions[topic, partition] :][: poll_records - len(records)]
                 self.positions[topic, partition] += len(taken)
-                records += taken
+                records += filter(None, taken)
         assignment = None if self.assigned == self.topics else dict(self.topics)
         self.assigned = dict(self.topics)
         reply = self.loader.load(Batch(assignment=assignment, records=records))
@@ -134,10 +147,11 @@ class Captured:
         self.task.send(TABLES_TOPIC, description, {"topic": self.topic})
         return self
 
-    def write(self, *values, partition=0, **more):
+    def write(self, *values, partition=0, at_ms=1000, **more):
         row = dict(zip(self.names, values, strict=True))
         header = {"ottla.table": _bytes(self.shape | more)}
-        self.task.send(self.topic, row, {name: row[name] for name in self.key}, header, partition)
+        key = {name: row[name] for name in self.key}
+        self.task.send(self.topic, row, key, header, partition, at_ms=at_ms)
         return self
 
     def delete(self, partition=0, **key):

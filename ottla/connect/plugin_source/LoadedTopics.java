@@ -26,6 +26,7 @@ final class LoadedTopics implements AutoCloseable {
     private static final int TIMEOUT_MS = 30_000;
     private static final Duration LOOK = Duration.ofMillis(100);
     private static final int LOOKS_MAX = 20;
+    private static final String GRPC_SERVERS = "ottla.grpc.servers";
 
     private final Map<String, String> config;
     private final Admin admin;
@@ -52,6 +53,14 @@ final class LoadedTopics implements AutoCloseable {
             "cleanup_policy", settings.get("cleanup.policy").value(),
             "delete_retention_ms", Long.valueOf(settings.get("delete.retention.ms").value()))));
         return topics;
+    }
+
+    /** Returns the fields of Brokers in ottla/loading/messages.py. The worker's own topic states the addresses. */
+    Map<String, String> brokers() {
+        String topic = WorkerSettings.get().getOrDefault("config.storage.topic", "connect-configs");
+        ConfigEntry servers = configs(ConfigResource.Type.TOPIC, List.of(topic)).values().iterator().next().get(GRPC_SERVERS);
+        return Map.of("cluster_id", Topics.result(admin.describeCluster().clusterId()),
+            "grpc_servers", servers == null ? "" : servers.value());
     }
 
     /** Returns the addresses of the schema registry; none if the loader does not need or may not see them. */

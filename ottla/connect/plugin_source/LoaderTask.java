@@ -28,6 +28,8 @@ public final class LoaderTask extends SinkTask {
     private static final String PYTHON = "OTTLA_CONNECT_PYTHON";
     /** The child retries stopped topics when it is called, so it is called without records too. */
     private static final long POLL_MS = 1_000;
+    /** Brokers state their gRPC addresses only once they are upgraded from 0.8.0. */
+    private static final long LOOK_AGAIN_MS = 60_000;
     private static final ObjectMapper JSON = new ObjectMapper().disable(JsonGenerator.Feature.AUTO_CLOSE_TARGET);
 
     /** Kafka Connect gives it to {@link Routes}, but not to tasks. */
@@ -40,6 +42,8 @@ public final class LoaderTask extends SinkTask {
     private BufferedReader replies;
     private boolean isReassigned;
     private boolean hasProgress;
+    private boolean lacksServers;
+    private long lookAtNs;
     private long commitAtNs = System.nanoTime();
 
     @Override
@@ -82,6 +86,12 @@ public final class LoaderTask extends SinkTask {
         Set<TopicPartition> assigned = context.assignment();
         Map<String, Object> batch = new HashMap<>();
         batch.put("records", records.stream().map(LoaderTask::fields).toList());
+        if (isReassigned || (lacksServers && System.nanoTime() - lookAtNs >= 0)) {
+            Map<String, String> brokers = topics.brokers();
+            batch.put("brokers", brokers);
+            lacksServers = brokers.get("grpc_servers").isEmpty();
+            lookAtNs = System.nanoTime() + LOOK_AGAIN_MS * 1_000_000;
+        }
         if (isReassigned) {
             batch.put("assignment", topics.describe(assigned));
             isReassigned = false;
