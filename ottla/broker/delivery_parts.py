@@ -54,6 +54,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
         machine=control.surroundings.delivery,
     )
     service = BrokerDeliveryService(context, gate)
+    parts.erasures.holdings.add(service.holdings)
     parts.maintenance.retention_guard = QueueRetention(
         service, parts.coordinators.shares.ask_unread
     )

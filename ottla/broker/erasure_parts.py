@@ -12,6 +12,7 @@ from ottla.broker.index_parts import IndexParts
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.erasures import LogEnds, PartitionId
 from ottla.cluster.api.holdings import Holdings, HoldingSource
+from ottla.cluster.coordination.coordinator.shards import GroupShards
 from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.erasure.replica_eraser import ReplicaEraser
 from ottla.cluster.replicas.partitions.kept_eraser import KeptEraser
@@ -41,10 +42,11 @@ class ErasureParts:
         eraser: ReplicaEraser,
         kept: KeptEraser,
         archive: HoldingSource,
+        groups: GroupShards,
     ) -> None:
         self._control = control
         self._address_of = address_of
-        self._led_here = partial(led_here, replicas, gate)
+        self._led_here = partial(led_here, replicas, gate, groups.shards)
         self.kept: Final = kept
         self.holdings: Final = Holdings(
             control.metadata, archive, eraser.holdings, eraser.cached, kept.holdings

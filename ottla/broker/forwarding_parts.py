@@ -34,6 +34,7 @@ class ForwardingParts(Struct, frozen=True, kw_only=True):
         """Forward until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.remote.run())
+            tasks.create_task(self.gate.run())
             await self.forwarder.run()
 
 

@@ -34,6 +34,7 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.lags import measure_remotely
 from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
 from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
+from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory
@@ -57,6 +58,7 @@ def wire_groups(
     catch_up: MetadataCatchUp,
     confirmed: ConfirmedSettings,
     memory: CoordinatorMemory,
+    copies: CopyGate,
     machine: type[GroupShard] = GroupShard,
 ) -> GroupShards:
     """Make what coordinates groups while it runs."""
@@ -74,6 +76,7 @@ def wire_groups(
                 new_member_id=new_member_id,
                 history=TopicHistory(),
                 memory=memory,
+                may_copy=copies.is_open,
                 confirmed_retention_ms=lambda: (
                     60_000 * confirmed.number("offsets.retention.minutes")
                 ),

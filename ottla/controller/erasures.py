@@ -7,6 +7,7 @@ the keys by digests. So the controller never sees a key.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from ottla.config.lineage import Lineage
 from ottla.config.protection import check_unprotected
@@ -47,11 +48,17 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import (
+    CONSUMER_OFFSETS,
     INTERNAL_TOPICS,
     SCHEDULED_RECORDS,
     no_partition_error,
     replaced_topic_error,
 )
+
+_INTERNAL_KINDS: Final = {
+    SCHEDULED_RECORDS: ReachKind.SCHEDULED,
+    CONSUMER_OFFSETS: ReachKind.JOB_ERRORS,
+}
 
 
 def reached_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
@@ -68,8 +75,8 @@ def copying_topics(image: ClusterImage) -> list[tuple[TopicImage, ReachKind]]:
     """Return the topics that may have copies of other topics' records."""
     reached = []
     for name, topic in sorted(image.topics.items()):
-        if name == SCHEDULED_RECORDS:
-            reached.append((topic, ReachKind.SCHEDULED))
+        if name in _INTERNAL_KINDS:
+            reached.append((topic, _INTERNAL_KINDS[name]))
         elif name.startswith(dead_letters.TOPIC_PREFIX) or allows_dead_letters(topic.configs):
             reached.append((topic, ReachKind.DEAD_LETTERS))
         if is_derived(name, topic.configs):
@@ -180,7 +187,7 @@ def _erasable(image: ClusterImage, name: str, kind: ReachKind) -> TopicImage:
     topic = image.topics.get(name)
     if topic is None:
         raise UnknownTopicOrPartitionError(f"topic {name[:300]!r} does not exist; check its name")
-    if name in INTERNAL_TOPICS and (name, kind) != (SCHEDULED_RECORDS, ReachKind.SCHEDULED):
+    if name in INTERNAL_TOPICS and kind is not _INTERNAL_KINDS.get(name):
         raise InvalidTopicError(
             f"records cannot be erased from the internal topic {name}; name the topics that "
             "clients write to"
@@ -212,6 +219,8 @@ def _checked(image: ClusterImage, reach: TopicReach, rules: ElectionRules) -> To
                 f"{each.start_offset} to {each.end_offset} in leader epoch {each.leader_epoch}; "
                 "specify a start that is not after the end"
             )
+    if reach.kind is ReachKind.JOB_ERRORS:  # Few of its many partitions have share groups.
+        partitions = [each for each in partitions if each.end_offset]
     policy = effective_value(
         "cleanup.policy", topic_configs=topic.configs, broker_configs=rules.broker_configs
     )

@@ -58,10 +58,12 @@ from ottla.coordinator.share.requests import ShareRequest
 from ottla.coordinator.share.serving import ShareServing
 from ottla.coordinator.stored_time import ClockReading
 from ottla.coordinator.topic_history import TopicHistory
+from ottla.erasing.job_errors import value_without_errors
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.missed_records import Loss
+from ottla.model.replacing import replace
 from ottla.model.shared_map import changed_keys, removed_keys
 from ottla.model.transactions import ProducerIdentity
 from ottla.wire.last_topics import LAST_TOPICS_KEY_PREFIX
@@ -81,15 +83,18 @@ class GroupShard:
         history: TopicHistory | None = None,
         confirmed_retention_ms: Callable[[], int] = int,
         memory: CoordinatorMemory | None = None,
+        may_copy: Callable[[int], bool] = lambda _erasures_applied: True,
     ) -> None:
         """Make a shard that is to be loaded.
 
         ``new_member_id`` makes a unique id, out of a readable prefix. ``history`` is shared with
         other shards that see the same images. Offsets are kept for ``confirmed_retention_ms``, if
-        that is longer than the setting.
+        that is longer than the setting. Unless ``may_copy`` accepts the number of erasures that the
+        shard knows, its records lack the errors of jobs.
         """
         self._settings = settings
         self._confirmed_retention_ms = confirmed_retention_ms
+        self._may_copy = may_copy
         self._image = _NO_IMAGE
         self._memory = memory or CoordinatorMemory()
         self._history = history or TopicHistory()
@@ -171,7 +176,7 @@ class GroupShard:
         Requests may come in between: what is yielded is what holds at that moment, and what has
         come to be since the first was yielded is in the records that came with it.
         """
-        yield from self._groups.records()
+        yield from map(self._storable, self._groups.records())
         yield from self._offsets.records()
         yield from self._losses.records()
         yield from self._topics.records()
@@ -318,6 +323,11 @@ class GroupShard:
         """How many offsets are committed."""
         return len(self._offsets)
 
+    @property
+    def has_had_share_state(self) -> bool:
+        """Whether the log may have errors of jobs."""
+        return self._shares.has_had_state
+
     def summaries(self) -> list[GroupSummary]:
         """Return what metrics show of each group."""
         return [summary(group, self._topics) for group in self._groups]
@@ -395,7 +405,14 @@ class GroupShard:
             self._offsets.topics_deleted(self._deleted_topics, effects)
             self._deleted_topics.clear()
 
+    def _storable(self, record: GroupRecord) -> GroupRecord:
+        if self._may_copy(len(self._image.erasures)):
+            return record
+        return replace(record, value=value_without_errors(record.key, record.value))
+
     def _settled(self, effects: Effects) -> Effects:
+        if effects.records and not self._may_copy(len(self._image.erasures)):
+            effects.records[:] = map(self._storable, effects.records)
         self._new_partitions.store_with(effects)
         for answer in effects.answers:
             self._waiting.pop(answer.token, None)

@@ -81,6 +81,11 @@ _PHASES: Final = {
     DeliveryState.RETRYING: RETRYING,
 }
 
+_REJECTED: Final = "rejected by the consumer"
+_EXHAUSTED: Final = "released at the limit of delivery attempts"
+_SESSION_ENDED: Final = "the consumer's session ended"
+_LOCK_EXPIRED: Final = "lock expired"
+
 _GAP, _ACCEPT, _RELEASE, _REJECT, _RENEW, _RETURN = AcknowledgeType
 
 
@@ -100,6 +105,11 @@ class DeadRange(Struct, frozen=True, gc=False):
     end_offset: int
     delivery_count: int
     cause: str
+
+    @property
+    def may_quote_records(self) -> bool:
+        """Whether a member has stated the cause."""
+        return self.cause not in {"", _REJECTED, _EXHAUSTED, _SESSION_ENDED, _LOCK_EXPIRED}
 
 
 class DeliveryMachine:
@@ -122,6 +132,9 @@ class DeliveryMachine:
         self.fresh_offset: int = state.start_offset
         """No record from this offset on was ever delivered."""
         self.dead_records = state.dead_records
+        self.erasures_applied = state.erasures_applied
+        """No checked cause is that of a record of the cluster's first so many erasures."""
+        self._erased_before = 0
         self.acknowledged: Final = [0] * len(AcknowledgeType)
         """Records by the type of their acknowledgement, since this machine was created."""
         self.expired_records = 0
@@ -382,9 +395,9 @@ class DeliveryMachine:
         elif kind == _RETURN:
             self._give_back(span)
         elif kind == _REJECT:
-            self._archive(span, _cause(outcome) or "rejected by the consumer")
+            self._archive(span, _cause(outcome) or _REJECTED)
         elif span.delivery_count >= self.settings.delivery_count_limit:
-            self._archive(span, _cause(outcome) or "released at the limit of delivery attempts")
+            self._archive(span, _cause(outcome) or _EXHAUSTED)
         else:
             wait_ms = outcome.retry_after_ms
             if wait_ms is None:
@@ -392,6 +405,7 @@ class DeliveryMachine:
                 wait_ms = min(doubled_ms, self.settings.retry_backoff_max_ms)
             span.is_suspect, span.deadline_ms = False, now_ms + wait_ms
             span.cause = _cause(outcome) if self.keeps_tracebacks else _summary(outcome.reason)
+            span.is_unchecked = bool(span.cause) and span.first < self._erased_before
             self._spans.place(span, RETRYING if wait_ms else READY)
             self._changed.append((span.first, span.end))
 
@@ -401,7 +415,7 @@ class DeliveryMachine:
         for span in list(spans.locked.get(holder, ())):
             spans.detach(span, span.first, span.end)
             if counts_as_attempt:
-                self._abandon(span, "the consumer's session ended")
+                self._abandon(span, _SESSION_ENDED)
             else:
                 self._give_back(span)
 
@@ -425,7 +439,7 @@ class DeliveryMachine:
             for span in [span for span in held if span.deadline_ms <= expired_ms]:
                 losers[holder] = None
                 self.expired_records += span.end - span.first
-                self._abandon(spans.detach(span, span.first, span.end), "lock expired")
+                self._abandon(spans.detach(span, span.first, span.end), _LOCK_EXPIRED)
         deadlines = (span.deadline_ms for held in spans.locked.values() for span in held)
         first_ms = min(
             (each if each > now_ms else now_ms + GRACE_CHECK_INTERVAL_MS for each in deadlines),
@@ -453,7 +467,7 @@ class DeliveryMachine:
         if span.delivery_count >= self.settings.delivery_count_limit:
             self._archive(span, cause)
             return
-        span.is_suspect, span.cause = self._halvings(span) > 0, cause
+        span.is_suspect, span.cause, span.is_unchecked = self._halvings(span) > 0, cause, False
         self._spans.place(span, READY)
         self._changed.append((span.first, span.end))
 
@@ -462,7 +476,7 @@ class DeliveryMachine:
         if not self.settings.dead_letter_topic:
             self._finish(span)
             return
-        span.cause = cause
+        span.cause, span.is_unchecked = cause, span.first < self._erased_before
         self._spans.place(span, ARCHIVING)
         self._changed.append((span.first, span.end))
 
@@ -486,7 +500,7 @@ class DeliveryMachine:
                 span.holder.name if span.holder else "",
                 span.acquired_ms + wall_ahead_ms if phase is LOCKED else 0,
                 span.deadline_ms + wall_ahead_ms if phase is RETRYING else 0,
-                span.cause.replace(TRACEBACK_SEPARATOR, "\n"),
+                span.checked_cause.replace(TRACEBACK_SEPARATOR, "\n"),
             )
             for span in islice((span for span in spans if span.phase is phase), limit)
         ]
@@ -528,10 +542,11 @@ class DeliveryMachine:
     # --- Dead letters ---
 
     def dead_ranges(self) -> list[DeadRange]:
-        """Return the records whose dead letters are not yet written, in ascending order."""
+        """Return the records whose dead letters can be written now, in ascending order."""
         return [
             DeadRange(span.first, span.end, span.delivery_count, span.cause)
             for span in sorted(self._spans.archiving, key=lambda span: span.first)
+            if not span.is_unchecked
         ]
 
     def archived(self, first: int, end: int) -> None:
@@ -539,6 +554,34 @@ class DeliveryMachine:
         for span in self._spans.overlapping(first, end):
             if span.phase is ARCHIVING:
                 self._finish(self._spans.detach(span, first, end))
+
+    # --- Erasures ---
+
+    def note_erasures(self, count: int, *, new_end: int, end: int) -> None:
+        """Of ``count`` erasures, the new ones reach up to ``new_end``, and none beyond ``end``."""
+        self.erasures_applied, self._erased_before = count, end
+        for span in self._spans.overlapping(0, new_end):
+            if span.cause or span.phase is ARCHIVING:
+                self._spans.set_cause(span, span.cause, is_unchecked=True)
+
+    @property
+    def has_unchecked_errors(self) -> bool:
+        """Whether some causes may be those of erased records."""
+        return bool(self._spans.unchecked)
+
+    def unchecked_ranges(self) -> list[range]:
+        """Return the offsets of each such cause, in ascending order."""
+        spans = sorted(self._spans.unchecked, key=lambda span: span.first)
+        return [range(span.first, span.end) for span in spans]
+
+    def errors_checked(self, offsets: range, *, keeps: bool, erased: Sequence[int]) -> None:
+        """Keep or drop the cause of one such range, and finish its records that were ``erased``."""
+        for span in self._spans.overlapping(offsets.start, offsets.stop):
+            self._spans.set_cause(span, span.cause if keeps else "", is_unchecked=False)
+            self._changed.append((span.first, span.end))
+        for offset in erased:
+            self.skip(offset, offset + 1)
+            self.archived(offset, offset + 1)
 
     # --- Storing ---
 
@@ -597,7 +640,7 @@ def _stored(span: Span, first: int, end: int, wall_ahead_ms: int) -> StoredRange
         RecordState.ARCHIVING if span.phase is ARCHIVING else RecordState.AVAILABLE,
         span.delivery_count - (span.phase is LOCKED),
         span.deadline_ms + wall_ahead_ms if span.phase is RETRYING else 0,
-        span.cause if span.phase is ARCHIVING else _summary(span.cause),
+        span.checked_cause if span.phase is ARCHIVING else _summary(span.checked_cause),
     )
 
 

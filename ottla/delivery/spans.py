@@ -65,6 +65,13 @@ class Span(Struct, eq=False):
     cause: str = ""
     """Why the last attempt failed."""
     acquired_ms: int = 0
+    is_unchecked: bool = False
+    """Whether the cause may be that of an erased record."""
+
+    @property
+    def checked_cause(self) -> str:
+        """The cause, if it may be stored and shown."""
+        return "" if self.is_unchecked else self.cause
 
 
 class Spans:
@@ -76,10 +83,14 @@ class Spans:
         self.ready_suspects: Final[list[Span]] = []
         self.locked: Final[dict[Holder, dict[Span, None]]] = {}
         self.archiving: Final[dict[Span, None]] = {}
+        self.unchecked: Final[dict[Span, None]] = {}
         self.records: Final = [0] * len(Phase)
         """The number of records in each phase."""
         self.cause_characters = 0
-        """The length of all causes. A cause may change only while its span is detached."""
+        """The length of all causes.
+
+        Change a cause while its span is detached, or with :meth:`set_cause`.
+        """
         self._retrying: list[tuple[int, int, Span]] = []
         """A heap, which may still contain spans whose back-off was ended early."""
         self._entries = 0
@@ -125,6 +136,15 @@ class Spans:
         assert span.phase is DETACHED, span
         del self.all[bisect_left(self.all, span.first, key=_FIRST)]
 
+    def set_cause(self, span: Span, cause: str, *, is_unchecked: bool) -> None:
+        """Change the cause of a span that is in a phase."""
+        self.cause_characters += len(cause) - len(span.cause)
+        span.cause, span.is_unchecked = cause, is_unchecked
+        if is_unchecked:
+            self.unchecked[span] = None
+        else:
+            self.unchecked.pop(span, None)
+
     @property
     def next_retry_ms(self) -> int | None:
         """The time at which the first back-off ends."""
@@ -150,6 +170,7 @@ class Spans:
             span.is_suspect,
             span.cause,
             span.acquired_ms,
+            span.is_unchecked,
         )
         self.all.insert(bisect_left(self.all, span.first, key=_FIRST), front)
         span.first = offset
@@ -164,6 +185,8 @@ class Spans:
 
     def _index(self, span: Span, phase: Phase) -> None:
         span.phase = phase
+        if span.is_unchecked:
+            self.unchecked[span] = None
         if span.cause:
             self.cause_characters += len(span.cause)
         if span.holder is not None:
@@ -178,6 +201,8 @@ class Spans:
             self.archiving[span] = None
 
     def _unindex(self, span: Span) -> None:
+        if span.is_unchecked:
+            del self.unchecked[span]
         if span.cause:
             self.cause_characters -= len(span.cause)
         if span.holder is not None:

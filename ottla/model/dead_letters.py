@@ -32,6 +32,8 @@ TRACEBACK: Final = HEADER_PREFIX + "traceback"
 SOURCE_LOG: Final = HEADER_PREFIX + "source.log"
 """Not in KIP-1191, and only present without a copy: ``TOPIC_ID:LEADER_EPOCH``, the id in hex.
 Whichever record gets the offset later has another topic id or a later leader epoch."""
+ORIGIN: Final = HEADER_PREFIX + "origin"
+"""Not in KIP-1191, and not text. Without a copy, it lets an erasure find a worker's error."""
 
 
 def own_headers(headers: Iterable[tuple[str, bytes | None]]) -> list[tuple[str, bytes | None]]:

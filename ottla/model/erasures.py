@@ -50,6 +50,8 @@ class ReachKind(Enum):
     """The topic may have records that Ottla has derived from those of the named topics."""
     SOURCE = 4
     """The erasure repeats one that names the topic. It does not apply to the topic itself."""
+    JOB_ERRORS = 5
+    """The topic has the state of share groups, with errors that may quote their jobs."""
 
 
 _NAMED_KINDS: Final = (ReachKind.NAMED, ReachKind.SOURCE)

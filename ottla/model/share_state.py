@@ -67,6 +67,8 @@ class ShareState(Struct, frozen=True):
     """Records that were rejected or used up their attempts, since the last reset."""
     members: Sequence[str] = ()
     """The members that subscribe to the topic now."""
+    erasures_applied: int = 0
+    """No cause is that of a record of the cluster's first so many erasures."""
 
 
 class ShareStateRead(Struct, frozen=True):
@@ -90,3 +92,5 @@ class ShareStateWrite(Struct, frozen=True):
     ranges: Sequence[StoredRange]
     dead_records: int
     """The new total."""
+    erasures_applied: int = 0
+    """As in :class:`ShareState`. The coordinator drops the causes that later erasures reach."""

@@ -58,7 +58,7 @@ class ReadShareStateRequest(_message.Message):
 class ReadShareStateResponse(_message.Message):
     __slots__ = ("error", "partitions")
     class Partition(_message.Message):
-        __slots__ = ("error", "state_epoch", "start_offset", "ranges", "dead_records", "members", "lists_members")
+        __slots__ = ("error", "state_epoch", "start_offset", "ranges", "dead_records", "members", "lists_members", "erasures_applied")
         ERROR_FIELD_NUMBER: _ClassVar[int]
         STATE_EPOCH_FIELD_NUMBER: _ClassVar[int]
         START_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -66,6 +66,7 @@ class ReadShareStateResponse(_message.Message):
         DEAD_RECORDS_FIELD_NUMBER: _ClassVar[int]
         MEMBERS_FIELD_NUMBER: _ClassVar[int]
         LISTS_MEMBERS_FIELD_NUMBER: _ClassVar[int]
+        ERASURES_APPLIED_FIELD_NUMBER: _ClassVar[int]
         error: _types_pb2.Error
         state_epoch: int
         start_offset: int
@@ -73,7 +74,8 @@ class ReadShareStateResponse(_message.Message):
         dead_records: int
         members: _containers.RepeatedScalarFieldContainer[str]
         lists_members: bool
-        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., state_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ..., members: _Optional[_Iterable[str]] = ..., lists_members: _Optional[bool] = ...) -> None: ...
+        erasures_applied: int
+        def __init__(self, error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., state_epoch: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ..., members: _Optional[_Iterable[str]] = ..., lists_members: _Optional[bool] = ..., erasures_applied: _Optional[int] = ...) -> None: ...
     ERROR_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     error: _types_pb2.Error
@@ -83,7 +85,7 @@ class ReadShareStateResponse(_message.Message):
 class WriteShareStateRequest(_message.Message):
     __slots__ = ("broker_id", "group_id", "partitions")
     class Partition(_message.Message):
-        __slots__ = ("topic_id", "partition", "leader_epoch", "state_epoch", "sequence", "start_offset", "ranges", "dead_records")
+        __slots__ = ("topic_id", "partition", "leader_epoch", "state_epoch", "sequence", "start_offset", "ranges", "dead_records", "erasures_applied")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -92,6 +94,7 @@ class WriteShareStateRequest(_message.Message):
         START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         RANGES_FIELD_NUMBER: _ClassVar[int]
         DEAD_RECORDS_FIELD_NUMBER: _ClassVar[int]
+        ERASURES_APPLIED_FIELD_NUMBER: _ClassVar[int]
         topic_id: bytes
         partition: int
         leader_epoch: int
@@ -100,7 +103,8 @@ class WriteShareStateRequest(_message.Message):
         start_offset: int
         ranges: _containers.RepeatedCompositeFieldContainer[ShareStateRange]
         dead_records: int
-        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., state_epoch: _Optional[int] = ..., sequence: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ...) -> None: ...
+        erasures_applied: int
+        def __init__(self, topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., state_epoch: _Optional[int] = ..., sequence: _Optional[int] = ..., start_offset: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[ShareStateRange, _Mapping]]] = ..., dead_records: _Optional[int] = ..., erasures_applied: _Optional[int] = ...) -> None: ...
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]

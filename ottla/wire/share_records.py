@@ -145,6 +145,7 @@ class ShareStateValue(RecordValue):
         Field("dead_records", "int64", "0+"),
         Field("ranges", ShareStateRange, "0+", array=True),
         Field("history", "bytes", "0+", tag=0, tagged="0+"),
+        Field("erasures_applied", "int32", "0+", tag=1, tagged="0+"),
     )
     state_epoch: int = 0
     sequence: int = 0
@@ -157,6 +158,8 @@ class ShareStateValue(RecordValue):
     history: bytes = b""
     """In a snapshot: pairs of leader epoch (int32) and first offset (int64). It needs no metadata
     level, because 0.3.0 skips it, and leaves it out whenever it would become wrong."""
+    erasures_applied: int = 0
+    """See :class:`~ottla.model.share_state.ShareState`. A version that skips it also omits it."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)

@@ -17,6 +17,7 @@ from ottla.client import (
 )
 from ottla.client.admin.dead_letters import LETTERS_PER_TRANSACTION_MAX
 from ottla.model import dead_letters as names
+from ottla.model.erasure_requests import OffsetRange
 from ottla.model.errors import InvalidRequestError
 from ottla.testing.sandbox_queue import OttlaQueue
 from tests.polling import until
@@ -91,6 +92,22 @@ async def test_chosen_and_discarded_letters_are_not_sent_by_later_runs(queue):
     counts = [(await queue.resend(ids)).count for ids in (["1"], None, None)]
 
     assert (counts, await queue.values()) == ([0, 2, 0], [b"b", b"a", b"c"])
+
+
+async def test_erased_letters_are_neither_counted_nor_discarded(queue):
+    await queue.fail(*[b"v"] * 300)
+    gaps = [OffsetRange(partition=0, start_offset=at, end_offset=at + 1) for at in (7, 299)]
+    for gap in gaps:
+        await queue.admin.erase([queue.letters], offsets=[gap])
+
+    async def is_erased():
+        return len(await queue.admin.dead_letters(queue.name, ["7", "8", "299"])) == 1
+
+    await until(is_erased)
+
+    assert (await queue.admin.describe_queue(queue.name)).dead_letter_ids == ["0-6", "8-298"]
+    assert (await queue.admin.discard_dead_letters(queue.name)).count == 298
+    assert (await queue.admin.describe_queue(queue.name)).dead == 0
 
 
 async def test_unknown_id_changes_nothing(queue):

@@ -11,6 +11,7 @@ from ottla.model.ids import LeaderEpoch, Offset
 from ottla.record.batch import RecordBatch
 from ottla.record.scheduled_records import Payload, stored_value
 from ottla.simulation.machines.disk import SimulatedCrash
+from ottla.storage.log.erasure_note import ErasedTo
 from tests.batches import batch
 from tests.storage.data_directories import (
     CONFIG,
@@ -107,10 +108,32 @@ def test_damaged_batch_becomes_zeros_and_later_erasures_keep_the_batches_after_i
     disk.flip_bit(path / FIRST, position)
 
     erase(manager, erasure())
-    erase(manager, erasure(keys=[b"nobody"], name="later"))
+    erase(manager, erasure(), erasure(keys=[b"nobody"], name="later"))
 
     assert values_in(disk, path) == OTHERS
     assert disk.stored(path / FIRST).startswith(bytes(80))
+
+
+def test_only_later_erasures_are_applied_after_a_restart():
+    disk, manager, _ = with_kept()
+    erase(manager, erasure())
+    disk.crash()
+    later = erasure(name="later")
+
+    (unerased,) = started(disk).kept.unerased([erasure(), later])
+
+    assert list(unerased.erasures.values()) == [[later]]
+
+
+def test_note_that_a_directory_had_as_a_log_does_not_count():
+    def keep(manager):
+        manager.logs[WEB].erasure_note.write(ErasedTo(erasures_applied=1, offset=20))
+        return manager.set_aside(WEB)
+
+    disk, _, _ = with_kept(keep)
+    disk.crash()
+
+    assert started(disk).kept.unerased([erasure()])
 
 
 def test_bad_sector_does_not_stop_an_erasure():
@@ -130,7 +153,7 @@ def test_records_after_the_request_stay_but_not_those_of_a_deposed_leader():
     erase(manager, erasure(end=18))
     assert values_in(disk, path) == OTHERS | {b"secret-18"}
 
-    erase(manager, erasure(end=18, epoch=1, name="under the next leader"))
+    erase(manager, erasure(end=18), erasure(end=18, epoch=1, name="under the next leader"))
     assert values_in(disk, path) == OTHERS
 
 

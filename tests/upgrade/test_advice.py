@@ -49,7 +49,7 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         with pytest.raises(OttlaError) as early:
             reached_topics(ClusterImage(cluster_id="", metadata_level=sample.level), ["web"])
         blocked = str(early.value)
-        assert command == user.copy("controller/erasures.py", "cluster finish-upgrade", blocked)
+        assert command == user.copy("model/erasure_requests.py", "cluster finish-upgrade", blocked)
 
         with user.resolving(
             "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"

@@ -26,6 +26,7 @@ from ottla.client.admin.letter_topic import (
     read_records,
     read_resolved,
     read_state,
+    without_gaps,
 )
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.offset_sets import OffsetSet, Span
@@ -157,7 +158,7 @@ async def read_letters(
 
 async def pending_letters(admin: ShareGroupAdmin, topic: LetterTopic) -> OffsetSet:
     """Return a group's unresolved letters; in a large shared topic, also those of others."""
-    pending = (await read_state(admin, topic)).pending
+    pending = await without_gaps(admin, topic, (await read_state(admin, topic)).pending)
     if topic.is_own or pending.count > SCANNED_MAX:
         return pending
     return OffsetSet.parse([letter.id async for letter in letters_at(admin, topic, pending)])
@@ -268,6 +269,8 @@ class _Run:
         self._state_offset: int | None = None
 
     async def resolve(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
+        offsets, selected = selected, await without_gaps(self._admin, self._topic, selected)
+        self.state = self.state.resolving(offsets - selected)
         if resend_to is None:
             await end_results(self._admin, self._topic, selected)
         if resend_to is None and self._topic.is_own:

@@ -10,7 +10,8 @@ expire.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
+from itertools import groupby
 from typing import Final, NamedTuple, Self
 
 import msgspec
@@ -27,6 +28,12 @@ from ottla.record.records import Record, iterate_records
 _ANY_END: Final = 2**63 - 1
 _RECORD_BYTES_GUESS: Final = 16_384
 """Keeps the fetch of a few records small. A larger first batch is returned anyway."""
+
+_READ_SPAN_MAX: Final = 100
+"""Offsets with a gap that are read instead of halved again."""
+
+GAP_SEARCH_STEPS_MAX: Final = 2_000
+"""Requests that search for gaps, which bounds the time of a description."""
 
 
 class LetterTopic(NamedTuple):
@@ -67,7 +74,7 @@ class LetterState(NamedTuple):
 
     @property
     def pending(self) -> OffsetSet:
-        """The letters that are neither resolved nor deleted."""
+        """The offsets that are neither resolved nor deleted; see :func:`without_gaps`."""
         return self.present - self.resolved
 
     def resolving(self, offsets: OffsetSet) -> Self:
@@ -103,6 +110,37 @@ async def read_state(admin: ShareGroupAdmin, topic: LetterTopic) -> LetterState:
         resolved=resolved,
         leader_epochs={each.partition: epoch for each, epoch in epochs.items()},
     )
+
+
+async def without_gaps(admin: ShareGroupAdmin, topic: LetterTopic, offsets: OffsetSet) -> OffsetSet:
+    """Return the offsets that have a letter; an erasure leaves others. Usually one count tells."""
+    if not offsets:
+        return offsets
+    logs = Logs(admin, await admin.describe_topics([topic.name]))
+    searched = [_hull(list(spans)) for _, spans in groupby(offsets, lambda each: each.partition)]
+    gaps = OffsetSet()
+    for _ in range(GAP_SEARCH_STEPS_MAX):
+        if not searched:
+            break
+        number, first, end = span = searched.pop()
+        partition = TopicPartition(topic.name, number)
+        counts = await logs.count({partition: range(first, end)})
+        logs.check()
+        if not (records := counts[partition].records):
+            gaps |= OffsetSet([span])
+        elif records < end - first <= _READ_SPAN_MAX:
+            read = read_records(admin, partition, first, end)
+            present = [Span(number, each.offset, each.offset + 1) async for each in read]
+            gaps |= OffsetSet([span]) - OffsetSet(present)
+        elif records < end - first:
+            middle = (first + end) // 2
+            halves = Span(number, first, middle), Span(number, middle, end)
+            searched += [_hull(it) for half in halves if (it := list(OffsetSet([half]) & offsets))]
+    return offsets - gaps
+
+
+def _hull(spans: Sequence[Span]) -> Span:
+    return spans[0]._replace(end_offset=spans[-1].end_offset)
 
 
 async def _end_of_epoch(logs: Logs, partition: TopicPartition, offsets: range, epoch: int) -> int:

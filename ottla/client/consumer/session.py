@@ -240,7 +240,7 @@ class ConsumerSession:
             error = reader.undecodable
             is_read = self.fetcher.readers.get(reader.topic_partition) is reader
             if error is not None and is_read and not reader.is_silent:
-                await self._undecodable.handle(error)
+                await self._undecodable.handle(error, reader.topic_id)
                 reader.pass_undecodable(error)
 
     async def behind_open_transactions(

@@ -36,13 +36,13 @@ class UndecodableRecords:
         self._settings = settings
         self._producer: Producer | None = None
 
-    async def handle(self, error: DeserializationError) -> None:
-        """Return when the record of ``error`` may be committed."""
+    async def handle(self, error: DeserializationError, topic_id: bytes) -> None:
+        """Return when the record of ``error``, of the topic with this id, may be committed."""
         topic, callback = self._settings.dead_letter_topic, self._settings.on_deserialization_error
         cause = repr(error.__cause__)[:CAUSE_CHARACTERS_MAX]
         if topic is not None:
             try:
-                await self._copy(error, topic, cause)
+                await self._copy(error, topic_id, topic, cause)
             except OttlaError as failure:
                 raise DeserializationError(
                     f"the record of {error.topic_partition} at offset {error.offset} cannot be "
@@ -66,7 +66,9 @@ class UndecodableRecords:
             with suppress(RecordsFailedError):  # the record of an unfinished copy is read again
                 await producer.stop()
 
-    async def _copy(self, error: DeserializationError, topic: str, cause: str) -> None:
+    async def _copy(
+        self, error: DeserializationError, topic_id: bytes, topic: str, cause: str
+    ) -> None:
         record = error.record
         assert record is not None, "the reader attaches it"
         if record.topic == topic:
@@ -79,6 +81,7 @@ class UndecodableRecords:
             (dead_letters.TIMESTAMP, b"%d" % record.timestamp_ms),
             (dead_letters.GROUP, (self._settings.group_id or "").encode()),
             (dead_letters.MESSAGE, cause.encode(errors="replace")),
+            (dead_letters.TOPIC_ID, topic_id.hex().encode()),
         ]
         producer = await self._started_producer(topic)
         try:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, KeysView, Sequence
-from typing import NamedTuple
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind
@@ -14,6 +15,8 @@ from ottla.runtime.scheduler import paced
 
 PartitionKey = tuple[TopicId, int]
 """Identifies a partition, even if its topic is created again."""
+
+_NUMBER: Final = attrgetter("number")
 
 
 class Reach(NamedTuple):
@@ -42,7 +45,8 @@ class ErasureIndex:
         self._repeats: dict[str, list[Erasure]] = {}
         self._numbers: dict[str, int] = {}
         self._reaches: dict[PartitionKey, list[Reach]] = {}
-        self._end_offsets: dict[PartitionKey, int] = {}
+        self._end_offsets: dict[PartitionKey, list[int]] = {}
+        """For each of the reaches, the highest end among it and the earlier ones."""
 
     async def catch_up(self) -> None:
         """Add the new erasures in slices, so that no other method has many to add."""
@@ -64,10 +68,11 @@ class ErasureIndex:
         self._add_before(len(self.erasures))
         return self._reaches.keys()
 
-    def end_offset(self, key: PartitionKey) -> int:
-        """Return the offset from which no erasure applies to a partition."""
-        self._add_before(len(self.erasures))
-        return self._end_offsets.get(key, 0)
+    def end_offset(self, key: PartitionKey, *, count: int | None = None) -> int:
+        """Return the offset from which no erasure applies, or none of the first ``count``."""
+        reaches = self.of(key)
+        found = len(reaches) if count is None else bisect_left(reaches, count, key=_NUMBER)
+        return self._end_offsets[key][found - 1] if found else 0
 
     def of(self, key: PartitionKey, *, first: int = 0) -> Sequence[Reach]:
         """Return the erasures of a partition from number ``first`` on, oldest first."""
@@ -75,10 +80,12 @@ class ErasureIndex:
         reaches = self._reaches.get(key, [])
         if not first:
             return reaches
-        return reaches[bisect_left(reaches, first, key=lambda each: each.number) :]
+        return reaches[bisect_left(reaches, first, key=_NUMBER) :]
 
     def covering(self, key: PartitionKey, *, first: int = 0, from_offset: int = 0) -> list[Reach]:
         """Like :meth:`of`, but only those that cover some offset from ``from_offset`` on."""
+        if from_offset >= self.end_offset(key):
+            return []
         return [
             each
             for each in self.of(key, first=first)
@@ -103,5 +110,6 @@ class ErasureIndex:
                 for each in () if topic.kind is ReachKind.SOURCE else topic.partitions:
                     key = topic.topic_id, each.partition
                     self._reaches.setdefault(key, []).append(Reach(number, erasure, each))
-                    self._end_offsets[key] = max(each.end_offset, self._end_offsets.get(key, 0))
+                    ends = self._end_offsets.setdefault(key, [])
+                    ends.append(max(each.end_offset, ends[-1]) if ends else each.end_offset)
             self._count += 1

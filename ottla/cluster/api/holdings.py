@@ -32,6 +32,10 @@ class Holdings:
         self._metadata = metadata
         self._sources = sources
 
+    def add(self, source: HoldingSource) -> None:
+        """Ask a further source, after the others."""
+        self._sources += (source,)
+
     async def of(self, erasure_ids: Sequence[str]) -> Sequence[Holding]:
         """Return the holdings of some erasures."""
         index = self._metadata.erasures

@@ -90,6 +90,7 @@ class RemoteShareState:
                 _ranges(each.ranges),
                 each.dead_records,
                 list(each.members),
+                each.erasures_applied,
             )
             for each in response.partitions
         ]
@@ -109,6 +110,7 @@ class RemoteShareState:
                 start_offset=each.start_offset,
                 ranges=map(_range_message, each.ranges),
                 dead_records=each.dead_records,
+                erasures_applied=each.erasures_applied,
             )
         response = await self._call(
             coordinator, lambda stub: stub.WriteShareState(message, timeout=timeout_ms / 1000)
@@ -172,6 +174,7 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
                     dead_records=result.dead_records,
                     members=result.members,
                     lists_members=True,
+                    erasures_applied=result.erasures_applied,
                 )
         return response
 
@@ -224,6 +227,7 @@ def _write(message: pb.WriteShareStateRequest.Partition) -> ShareStateWrite:
         start_offset=Offset(message.start_offset),
         ranges=_ranges(message.ranges),
         dead_records=message.dead_records,
+        erasures_applied=message.erasures_applied,
     )
 
 

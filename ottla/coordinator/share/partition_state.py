@@ -7,6 +7,9 @@ the next free slot as an update; any other write becomes a new snapshot, which f
 Every record has the state epoch and the sequence of its write. Loading applies the updates that
 have the snapshot's epoch and a higher sequence, in the order of their sequences. It does not depend
 on the order in the log, and ignores slots that have not been overwritten since they were freed.
+
+An erasure removes all causes from the log (:mod:`ottla.erasing.job_errors`). So it is followed by a
+snapshot with the causes that it does not reach; the partition's leader writes the others again.
 """
 
 from __future__ import annotations
@@ -18,8 +21,9 @@ from typing import Final
 from ottla.config.share_settings import RECORD_LOCKS_MAX
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import NO_LEADER_EPOCH
-from ottla.coordinator.share.ranges import FINISHED, below, merged
+from ottla.coordinator.share.ranges import FINISHED, below, has_causes, merged, without_causes
 from ottla.coordinator.share.requests import ShareOffset
+from ottla.model.erasures import Erasure
 from ottla.model.errors import FencedLeaderEpochError, FencedStateEpochError, InvalidRequestError
 from ottla.model.ids import NO_OFFSET, LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import MIB
@@ -75,6 +79,7 @@ class PartitionState:
         self._read_number = 0
         self._start_offset = NO_OFFSET
         self._dead_records = 0
+        self._erasures_applied = 0
         self._history = b""
         """Packed, because most writes are snapshots."""
         self._ranges: Sequence[StoredRange] = ()
@@ -92,7 +97,13 @@ class PartitionState:
 
     def state(self) -> ShareState:
         """Return the state for a leader."""
-        return ShareState(self._state_epoch, self._start_offset, self._ranges, self._dead_records)
+        return ShareState(
+            self._state_epoch,
+            self._start_offset,
+            self._ranges,
+            self._dead_records,
+            erasures_applied=self._erasures_applied,
+        )
 
     def progress(self, topic_partition: TopicPartition) -> ShareOffset:
         """Return the state for an administrator."""
@@ -144,7 +155,19 @@ class PartitionState:
         self._start_offset, self._ranges, self._dead_records = start_offset, (), 0
         return self._new_snapshot()
 
-    def write(self, write: ShareStateWrite) -> GroupRecord | None:
+    def apply_erasures(self, erasures: Sequence[Erasure]) -> GroupRecord | None:
+        """Drop the causes that new ones of the cluster's erasures reach."""
+        first, self._erasures_applied = self._erasures_applied, len(erasures)
+        if first >= len(erasures) or not has_causes(self._ranges):
+            return None
+        self._ranges = without_causes(self._ranges, self._reached_end(erasures[first:]))
+        return self._new_snapshot()
+
+    def _reached_end(self, erasures: Sequence[Erasure]) -> int:
+        reaches = (reach for each in erasures for _, reach in each.reaches(*self._partition))
+        return max((reach.end_offset for reach in reaches), default=0)
+
+    def write(self, write: ShareStateWrite, erasures: Sequence[Erasure]) -> GroupRecord | None:
         """Apply a leader's write; ``None`` if it changes nothing. Raises if it is rejected."""
         self._check_leader(write.leader_epoch)
         if write.state_epoch != self._state_epoch:
@@ -159,7 +182,10 @@ class PartitionState:
         if is_empty or write.sequence <= self._sequence:
             return None
         _check_write(write)
-        ranges = self._merged(write.ranges, write.start_offset)
+        changes = write.ranges
+        if write.erasures_applied < len(erasures) and has_causes(changes):
+            changes = without_causes(changes, self._reached_end(erasures[write.erasures_applied :]))
+        ranges = self._merged(changes, write.start_offset)
         if len(ranges) > STORED_RANGES_MAX:
             raise InvalidRequestError(
                 f"{self._name} would have {len(ranges)} ranges; the limit is {STORED_RANGES_MAX}"
@@ -172,7 +198,7 @@ class PartitionState:
         self._last_slot += 1
         self._highest_slot = max(self._highest_slot, self._last_slot)
         key = state_key(self._group_id, self._partition, self._last_slot)
-        return GroupRecord(key, self._value(write.ranges))
+        return GroupRecord(key, self._value(changes))
 
     def _merged(self, changes: Sequence[StoredRange], start_offset: Offset) -> list[StoredRange]:
         # A leader lowers the start only if the log was truncated, and the ranges with it.
@@ -223,6 +249,14 @@ class PartitionState:
             self._ranges = self._merged(list(map(_stored_range, value.ranges)), start_offset)
             self._start_offset, self._dead_records = start_offset, value.dead_records
             self._sequence = value.sequence
+        self._erasures_applied = min(
+            (
+                each.erasures_applied
+                for each in (snapshot, *updates)
+                if any(it.cause for it in each.ranges)
+            ),
+            default=0,
+        )
         if len(snapshot.history) % _EPOCH_START.size:
             raise MalformedError(f"the history in {self._name} has {len(snapshot.history)} bytes")
         self._history = bytes(snapshot.history)
@@ -248,6 +282,7 @@ class PartitionState:
                 dead_records=self._dead_records,
                 ranges=list(_written_ranges(ranges)),
                 history=history,
+                erasures_applied=self._erasures_applied,
             )
         )
 

@@ -50,6 +50,16 @@ def below(stored: Sequence[StoredRange], end_offset: Offset) -> list[StoredRange
     ]
 
 
+def without_causes(stored: Sequence[StoredRange], end_offset: int) -> list[StoredRange]:
+    """Return ``stored`` without the causes of the ranges that begin before ``end_offset``."""
+    return [replace(each, cause="") if each.first_offset < end_offset else each for each in stored]
+
+
+def has_causes(stored: Sequence[StoredRange]) -> bool:
+    """Return whether any range has a cause."""
+    return any(each.cause for each in stored)
+
+
 def _put(ranges: list[StoredRange], new: StoredRange) -> None:
     # The ranges that overlap or touch the new one.
     low = bisect_left(ranges, new.first_offset, key=_end_offset)

@@ -13,7 +13,7 @@ A new partition of a topic that a group reads starts at offset 0, for the reason
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -25,6 +25,7 @@ from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, Gr
 from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.loading import ShareLoading
 from ottla.coordinator.share.partition_state import PartitionState
+from ottla.coordinator.share.ranges import has_causes
 from ottla.coordinator.share.requests import (
     AlterShareOffsets,
     DeleteShareOffsets,
@@ -36,7 +37,9 @@ from ottla.coordinator.share.requests import (
     ShareRequest,
     WriteShareState,
 )
+from ottla.model.erasures import Erasure
 from ottla.model.errors import (
+    CoordinatorLoadInProgressError,
     FencedStateEpochError,
     GroupIdNotFoundError,
     InvalidRequestError,
@@ -71,13 +74,19 @@ class ShareServing:
         self._image = ClusterImage(cluster_id="")
         self._state_epoch = 0
 
+    @property
+    def has_had_state(self) -> bool:
+        """Whether the shard has ever stored the state of a partition."""
+        return self._state_epoch > 0
+
     def serve(self, request: ShareRequest, now_ms: int, effects: Effects) -> object:
         """Return the response to a request, or raise the error that is its response."""
         answer: object
         match request:
             case WriteShareState():
                 group = self._known(request)
-                answer = [_write(group, each, effects) for each in request.partitions]
+                erasures = self._erasures_for(request)
+                answer = [_write(group, each, erasures, effects) for each in request.partitions]
             case ReadShareState():
                 group = self._known(request)
                 answer = [self._read(group, request, each, effects) for each in request.partitions]
@@ -104,6 +113,7 @@ class ShareServing:
         for group in loading.groups(new_group, now_ms, effects):
             self._groups.keep(group)
             self._forget_deleted_topics(group, effects)
+            self._apply_erasures(group, effects)
             self._groups.check_timeouts(group.group_id, now_ms)
 
     def records(self) -> Iterator[GroupRecord]:
@@ -121,6 +131,9 @@ class ShareServing:
     ) -> None:
         """Follow the cluster in the ``concerned`` groups; ``new`` has new partitions by topic."""
         before, self._image = self._image, image
+        if len(image.erasures) != len(before.erasures):
+            for each in filter(None, map(self._groups.share, self._groups.group_ids())):
+                self._apply_erasures(each, effects)
         for group in map(self._groups.share, concerned):
             if group is None:
                 continue
@@ -130,6 +143,21 @@ class ShareServing:
             for name, numbers in new.items():
                 self._start_new_partitions(group, name, numbers, effects)
             self._groups.check_timeouts(group.group_id, now_ms)
+
+    def _apply_erasures(self, group: ShareGroup, effects: Effects) -> None:
+        for state in group.partitions.values():
+            if (record := state.apply_erasures(self._image.erasures)) is not None:
+                effects.records.append(record)
+
+    def _erasures_for(self, request: WriteShareState) -> Sequence[Erasure]:
+        """A leader's causes must wait for the erasures that it knows, which would drop them."""
+        erasures = self._image.erasures
+        for each in request.partitions:
+            if each.erasures_applied > len(erasures) and has_causes(each.ranges):
+                raise CoordinatorLoadInProgressError(
+                    "the group's coordinator has not received the latest erasure yet; retry"
+                )
+        return erasures
 
     def _forget_deleted_topics(self, group: ShareGroup, effects: Effects) -> None:
         # A coordinator's image has every topic that its predecessors knew while they were in
@@ -234,6 +262,7 @@ class ShareServing:
         if state is None:
             self._groups.check_room(group.group_id, group.bytes_per_partition)
             state = PartitionState(group.group_id, partition)
+            state.apply_erasures(self._image.erasures)
         return state
 
     def _describe_offsets(self, request: DescribeShareOffsets) -> list[ShareOffset]:
@@ -304,7 +333,9 @@ class ShareServing:
         return None
 
 
-def _write(group: ShareGroup, write: ShareStateWrite, effects: Effects) -> Result[None]:
+def _write(
+    group: ShareGroup, write: ShareStateWrite, erasures: Sequence[Erasure], effects: Effects
+) -> Result[None]:
     state = group.partitions.get(write.partition)
     if state is None:
         return FencedStateEpochError(
@@ -313,7 +344,7 @@ def _write(group: ShareGroup, write: ShareStateWrite, effects: Effects) -> Resul
             "again"
         )
     try:
-        record = state.write(write)
+        record = state.write(write, erasures)
     except OttlaError as error:
         return error
     if record is not None:

@@ -21,9 +21,11 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ottla.erasing.job_errors import value_without_errors
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.replacing import replace
+from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.record.batch import RecordBatch, with_header
 from ottla.record.records import iterate_records
 from ottla.simulation.checks.table import Table
@@ -171,6 +173,8 @@ class Ledger:
         written = set(iterate_records(original)) if original else set()
         if self.is_erased:
             written |= {each._replace(value=None, headers=()) for each in written}
+        if self.is_erased and self.topic_partition.topic == CONSUMER_OFFSETS:
+            written |= {it._replace(value=value_without_errors(it.key, it.value)) for it in written}
         if not records <= written:
             raise Violation(
                 "LogMatching",

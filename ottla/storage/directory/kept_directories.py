@@ -36,6 +36,7 @@ from ottla.storage.directory.partition_directories import (
 from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.directory.partition_metadata import read_topic_id
 from ottla.storage.io_errors import storage_error
+from ottla.storage.log.erasure_note import ErasedTo, ErasureNote
 from ottla.storage.log.log import PartitionLog
 
 
@@ -44,17 +45,17 @@ class _Kept(Struct):
     """By its files, or else by its name; ``None`` if its files are damaged."""
     is_identified: bool
     """Whether its files state the id."""
-    applied: set[str] = set()
-    """The ids of the erasures that it is known not to have any records of."""
+    erasures_applied: int = 0
+    """It has no records of the cluster's first so many erasures."""
 
 
 class Unerased(Struct, frozen=True):
-    """A kept directory, and the erasures of one topic that are not applied to it yet."""
+    """A kept directory, and those of the cluster's first ``count`` erasures that it lacks."""
 
     path: Path
-    partition: TopicPartition
-    topic_id: TopicId
-    erasures: list[Erasure]
+    count: int
+    erasures: dict[tuple[TopicPartition, TopicId], list[Erasure]]
+    """By the partition that it may be of."""
 
 
 class KeptDirectories:
@@ -83,6 +84,13 @@ class KeptDirectories:
         self._damaged_at_start = listing.damaged
         for name in listing.kept:
             self.add(self._directory / name)
+            with suppress(OSError):
+                (note := self._note(self._directory / name)).read()
+                self._kept[name].erasures_applied = note.done.erasures_applied
+
+    def _note(self, path: Path) -> ErasureNote:
+        """The note that it had as a log has another name in its checksum, and does not count."""
+        return ErasureNote(path, TopicPartition(path.name, -1), self._file_system)
 
     def add(self, path: Path) -> None:
         """Note a kept directory. Waits for the disk."""
@@ -93,39 +101,46 @@ class KeptDirectories:
         self._kept = {**self._kept, path.name: _Kept(topic_id, is_identified=stated is not None)}
 
     def unerased(self, erasures: Sequence[Erasure]) -> list[Unerased]:
-        """Return the directories that may have records of ``erasures``.
+        """Return the directories that may have records of the cluster's ``erasures``.
 
         One that does not state its topic's id is taken for that of the topic with its name.
         """
-        found: dict[tuple[str, TopicId], Unerased] = {}
+        found = []
         for name, kept in self._kept.items():
             number = kept_partition_number(name)
-            for erasure in (each for each in erasures if each.erasure_id not in kept.applied):
+            unerased = Unerased(self._directory / name, len(erasures), {})
+            for erasure in erasures[kept.erasures_applied :]:
                 for topic in erasure.topics:
                     partition = TopicPartition(topic.name, number)
                     if topic.of(number) is not None and (
                         topic.topic_id == kept.topic_id
                         or (not kept.is_identified and is_kept_for(name, partition))
                     ):
-                        new = Unerased(self._directory / name, partition, topic.topic_id, [])
-                        found.setdefault((name, topic.topic_id), new).erasures.append(erasure)
+                        unerased.erasures.setdefault((partition, topic.topic_id), []).append(
+                            erasure
+                        )
                         break
-        return list(found.values())
+            if unerased.erasures:
+                found.append(unerased)
+            else:
+                kept.erasures_applied = max(kept.erasures_applied, len(erasures))
+        return found
 
     def erase(self, unerased: Unerased, decode: Decode) -> Iterator[None]:
         """Apply erasures, in steps that wait for the disk; raises :exc:`OSError`."""
         path, kept = unerased.path, self._kept.get(unerased.path.name)
         if self._file_system.exists(path):
-            eraser = kept_eraser(
-                unerased.erasures, unerased.topic_id, unerased.partition.partition, decode
-            )
-            for _ in erase_kept(path, eraser, file_system=self._file_system):
-                yield
-                if self._kept.get(path.name) is not kept:
-                    return  # It was removed, and another directory has its name.
+            for (partition, topic_id), erasures in unerased.erasures.items():
+                eraser = kept_eraser(erasures, topic_id, partition.partition, decode)
+                for _ in erase_kept(path, eraser, file_system=self._file_system):
+                    yield
+                    if self._kept.get(path.name) is not kept:
+                        return  # It was removed, and another directory has its name.
+            with suppress(OSError):  # Without it, the next start searches again.
+                self._note(path).write(ErasedTo(erasures_applied=unerased.count))
         self._file_system.sync_directory(self._directory)  # or a crash could undo its removal
         if kept is not None:
-            kept.applied.update(each.erasure_id for each in unerased.erasures)
+            kept.erasures_applied = unerased.count
 
     def strays(self) -> tuple[Path, ...]:
         """List the stray directories that are left for the operator; raises :exc:`OSError`."""

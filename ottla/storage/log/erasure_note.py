@@ -1,7 +1,10 @@
 """A file next to a log with the erasures that have been applied to it.
 
-    ticket-17 400 0    no batch below offset 400 has a record of that erasure, or of an earlier one
-    ticket-17 400 1    the same; since then, a later pass may have replaced segments
+    #17 400 0    no batch below offset 400 has a record of the cluster's first 17 erasures
+    #17 400 1    the same; since then, a later pass may have replaced segments
+
+Ottla 0.8.0 wrote the id of an erasure instead, which cannot begin with ``#``. Each version takes
+the other's word for no erasure, and searches the log once more.
 
 The offset is lowered whenever the log loses its end, because another replica may send the same
 records again. Losing the file only means that the log is searched once more.
@@ -26,13 +29,12 @@ from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 
 FILE_NAME: Final = "log-erasure-checkpoint"
-NO_ERASURE: Final = "-"
 
 
 class ErasedTo(Struct, frozen=True, kw_only=True):
     """How far erasures have been applied to a log."""
 
-    erasure_id: str = NO_ERASURE
+    erasures_applied: int = 0
     offset: int = 0
     is_rewriting: bool = False
     """Whether what is derived from the log, such as its key index, may have erased records."""
@@ -64,7 +66,7 @@ class ErasureNote:
 
     def write(self, done: ErasedTo) -> None:
         """Replace the file; it survives a crash when this returns."""
-        line = f"{done.erasure_id} {done.offset} {done.is_rewriting:d}"
+        line = f"#{done.erasures_applied} {done.offset} {done.is_rewriting:d}"
         content = encode_lines([f"{line} {self._checksum(line)}"])
         self._file_system.replace(self._directory / FILE_NAME, content)
         self.done = done
@@ -81,10 +83,13 @@ class ErasureNote:
                 self.done = ErasedTo(is_rewriting=self.done.is_rewriting)
 
     def _decode(self, words: Sequence[str]) -> ErasedTo:
-        erasure_id, offset, is_rewriting, checksum = words
+        applied, offset, is_rewriting, checksum = words
         if int(checksum) != self._checksum(" ".join(words[:-1])):
             raise ValueError("it does not match its checksum")
-        return ErasedTo(erasure_id=erasure_id, offset=int(offset), is_rewriting=is_rewriting == "1")
+        count = int(applied[1:]) if applied.startswith("#") else 0
+        return ErasedTo(
+            erasures_applied=count, offset=int(offset), is_rewriting=is_rewriting == "1"
+        )
 
     def _checksum(self, line: str) -> int:
         return crc32c(f"{self._partition.topic} {self._partition.partition} {line}".encode())

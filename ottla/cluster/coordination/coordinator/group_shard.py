@@ -75,6 +75,11 @@ class HostedGroups(HostedShard[GroupMachine]):
         """How many offsets are committed; 0 until the log has been read."""
         return 0 if self._machine is None else self._machine.committed_count
 
+    @property
+    def may_have_job_errors(self) -> bool:
+        """False only if the log has been read, and has never had the state of a share group."""
+        return self._machine is None or self._machine.has_had_share_state
+
     def summaries(self) -> list[GroupSummary]:
         """Return what metrics show of each group."""
         return [] if self._machine is None else self._machine.summaries()

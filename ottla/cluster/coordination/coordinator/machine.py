@@ -74,6 +74,10 @@ class GroupMachine(ShardMachine, Protocol):
     def committed_count(self) -> int:
         """How many offsets are committed."""
 
+    @property
+    def has_had_share_state(self) -> bool:
+        """Whether the log may have errors of jobs."""
+
     def summaries(self) -> list[GroupSummary]:
         """Return what metrics show of each group."""
 

@@ -185,6 +185,7 @@ class CoordinatorShards[Shard: HostedShard[Any]]:
             or image.group_configs is not seen.group_configs
             or image.brokers is not seen.brokers
             or image.metadata_level != seen.metadata_level
+            or len(image.erasures) != len(seen.erasures)
         )
 
     def _all_begun(self, image: ClusterImage) -> bool:

@@ -7,5 +7,5 @@ Read in this order:
   ``windows.py``.
 * ``stored_state.py`` and ``group.py`` store the progress at the coordinator.
 * ``dead_letters.py``, ``jobs.py`` and ``retention.py``: jobs that fail, are cancelled, or would be
-  deleted.
+  deleted. ``job_errors.py`` drops the errors of erased jobs, which ``originals.py`` finds.
 """

@@ -10,24 +10,27 @@ A dead letter that the topic rejects does not hold back the others.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Literal, NamedTuple
 
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
+from ottla.cluster.coordination.delivery.originals import (
+    RECORDS_AT_ONCE_MAX,
+    Source,
+    read_originals,
+)
 from ottla.cluster.coordination.delivery.stored_state import StoredState
-from ottla.cluster.coordination.delivery.windows import Window
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.config.mirroring import mirror_source, read_only_error
 from ottla.config.share_settings import allows_dead_letters
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
 from ottla.delivery.machine import DeadRange, DeliveryMachine
-from ottla.erasing.filter import Eraser
+from ottla.erasing.decoding import ContentDecoder
+from ottla.erasing.origins import Origin, fingerprints_of
 from ottla.model import dead_letters
 from ottla.model.errors import (
     InvalidConfigError,
-    OffsetNotAvailableError,
     OttlaError,
     RefusedError,
     TopicFullError,
@@ -35,15 +38,11 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import KIB
-from ottla.model.share_delivery import TRACEBACK_SEPARATOR, AcquiredRange
-from ottla.record.batch import split_batches
+from ottla.model.share_delivery import TRACEBACK_SEPARATOR
 from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records
+from ottla.record.records import HEADERS_PER_RECORD_MAX, Record
 from ottla.runtime.backoff import Backoff
-from ottla.runtime.decoding import decode_off_loop
-from ottla.runtime.files import Buffer
 from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.response_memory import Reservation
 from ottla.runtime.waiting import wait_for_event
 
 DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
@@ -53,9 +52,6 @@ DEAD_LETTER_BATCH_BYTES_MAX: Final = 256 * KIB
 """The size limit of a batch of dead letters, well below the default of ``max.message.bytes``. A
 single dead letter may be larger."""
 
-DEAD_LETTERS_AT_ONCE_MAX: Final = 200
-"""Records that are decoded, or encoded, without serving other requests."""
-
 DEAD_LETTER_TIMEOUT_MS: Final = 30_000
 """The timeout of one append. It outlasts a change of leader, as a retry may write a duplicate."""
 
@@ -63,7 +59,7 @@ DEAD_LETTER_RETRY_MIN_MS: Final = 100
 DEAD_LETTER_RETRY_MAX_MS: Final = 30_000
 """The first and the longest pause after a failure."""
 
-_READ_BYTES: Final = 16 * KIB
+_UNKNOWN_CAUSE: Final = "the error is no longer known"
 
 
 class _Letter(NamedTuple):
@@ -78,18 +74,6 @@ class _Target(NamedTuple):
     topic_id: TopicId
     erasure_count: int
     """How many erasures there were before any original was read."""
-
-
-class Source(Protocol):
-    """The partition, as the writer of its dead letters sees it."""
-
-    async def window_at(
-        self, offset: int, *, read_bytes: int, is_first: bool, reservation: Reservation | None
-    ) -> Window | None:
-        """Return the batches from ``offset``, if they are readable."""
-
-    def changed(self) -> None:
-        """Some records were finished."""
 
 
 class DeadLetterWriter:
@@ -123,7 +107,7 @@ class DeadLetterWriter:
 
     async def _run(self) -> None:
         backoff = Backoff(DEAD_LETTER_RETRY_MIN_MS, DEAD_LETTER_RETRY_MAX_MS)
-        while (machine := self._state.machine) and machine.archiving_records:
+        while (machine := self._state.machine) and machine.dead_ranges():
             self._retry.clear()
             try:
                 error = await self._write_all(machine)
@@ -167,7 +151,7 @@ class DeadLetterWriter:
             letter_bytes = size_upper_bound(letter.key, letter.value, letter.headers)
             if letters and (
                 size_bytes + letter_bytes > DEAD_LETTER_BATCH_BYTES_MAX
-                or len(letters) >= DEAD_LETTERS_AT_ONCE_MAX
+                or len(letters) >= RECORDS_AT_ONCE_MAX
             ):
                 rejection = await self._append(machine, target, letters) or rejection
                 letters, size_bytes = [], 0
@@ -246,43 +230,50 @@ class DeadLetterWriter:
         for dead in ranges:
             offset = dead.first_offset
             while offset < dead.end_offset and self._state.machine is machine:
-                end = min(dead.end_offset, offset + DEAD_LETTERS_AT_ONCE_MAX)
+                end = min(dead.end_offset, offset + RECORDS_AT_ONCE_MAX)
                 copies = self._group.settings.dead_letters_copy_record
-                originals: dict[int, Record] = {}
-                if copies:
-                    originals, end = await self._originals(offset, end)
+                originals: Mapping[int, Record] = {}
+                if copies or dead.may_quote_records:
+                    # A letter lies beyond the reach of an earlier erasure, so it copies nothing.
+                    found = await read_originals(
+                        self._source, self._hosted, self._context, offset, end
+                    )
+                    originals, end = found.records, found.offsets.stop
                 for each in range(offset, end):
-                    is_lost = copies and each not in originals
-                    yield self._letter(each, dead, originals.get(each), is_lost=is_lost)
+                    original = originals.get(each)
+                    letter = self._letter(
+                        each, dead, original if copies else None, is_lost=copies and not original
+                    )
+                    if original and not copies:
+                        letter.headers.insert(
+                            -1, (dead_letters.ORIGIN, await self._origin(original))
+                        )
+                    yield letter
                 offset = end
 
-    async def _originals(self, first: int, end: int) -> tuple[dict[int, Record], int]:
-        """Return the records that still exist from ``first`` up to the returned offset."""
-        if first < self._hosted.start_offset:
-            return {}, min(end, self._hosted.start_offset)
-        window = await self._source.window_at(
-            first, read_bytes=_READ_BYTES, is_first=True, reservation=None
-        )
-        if window is None and first < self._hosted.local_start_offset:
-            await self._hosted.archive_reader.wait(self._hosted, first)
-            return {}, first
-        if window is None:
-            raise OffsetNotAvailableError(
-                f"offset {first} of {self._hosted.topic_partition} is not readable yet; its dead "
-                "letter is written when the open transactions before it have ended"
-            )
-        run_first, run_end = window.run_from(first)
-        if run_first > first:
-            return {}, min(end, run_first)
-        end, threads = min(end, run_end), self._context.threads
-        batches = await window.batches_of([AcquiredRange(first, end, 0)], threads)
-        decode = partial(_decoded, batches, range(first, end), self._eraser(first))
-        return await decode_off_loop(sum(map(len, batches)), decode, threads), end
+    async def _origin(self, record: Record) -> bytes:
+        decode = ContentDecoder(self._context.metadata.image.registry)
+        topic, partition = self._hosted.topic_partition
 
-    def _eraser(self, offset: int) -> Eraser:
-        """A dead letter lies beyond the reach of an earlier erasure, so it must copy nothing."""
-        key = self._hosted.topic_id, self._hosted.topic_partition.partition
-        return self._context.metadata.erasures.to_apply(key, from_offset=offset).eraser()
+        def fingerprints(content: bytes | None, part: Literal["key", "value"]) -> bytes:
+            with suppress(OttlaError):  # A schema that cannot be parsed must not stop the queue.
+                return fingerprints_of(decode(content, record.headers, part))
+            return b""
+
+        def origin() -> Origin:
+            return Origin(
+                topic=topic,
+                topic_id=self._hosted.topic_id.bytes,
+                partition=partition,
+                offset=record.offset,
+                timestamp_ms=record.timestamp_ms,
+                key=record.key,
+                key_fingerprints=fingerprints(record.key, "key"),
+                value_fingerprints=fingerprints(record.value, "value"),
+            )
+
+        found = await asyncio.get_running_loop().run_in_executor(self._context.threads, origin)
+        return found.header()[1]
 
     def _letter(
         self, offset: int, dead: DeadRange, original: Record | None, *, is_lost: bool
@@ -296,7 +287,8 @@ class DeadLetterWriter:
             dead_letters.OFFSET: offset,
             dead_letters.GROUP: self._group.group_id,
             dead_letters.DELIVERY_COUNT: dead.delivery_count,
-            dead_letters.MESSAGE: cause + note,
+            dead_letters.MESSAGE: (cause or _UNKNOWN_CAUSE) + note,
+            dead_letters.TOPIC_ID: self._hosted.topic_id.hex,
         }
         # A dead letter that was sent again, and failed again, has headers of the same names.
         kept = [] if original is None else dead_letters.own_headers(original.headers)
@@ -313,14 +305,3 @@ class DeadLetterWriter:
             return _Letter(offset, None, None, [*own, *optional])
         headers = [*kept[: HEADERS_PER_RECORD_MAX - len(own)], *own, *optional]
         return _Letter(offset, original.key, original.value, headers[:HEADERS_PER_RECORD_MAX])
-
-
-def _decoded(batches: Sequence[Buffer], offsets: range, eraser: Eraser) -> dict[int, Record]:
-    return {each.offset: each for each in _records(batches, eraser) if each.offset in offsets}
-
-
-def _records(batches: Sequence[Buffer], eraser: Eraser) -> Iterator[Record]:
-    for piece in batches:
-        for batch in split_batches(piece):
-            with suppress(OttlaError):  # Its dead letters say that it cannot be decoded.
-                yield from iterate_records(eraser.apply(batch))

@@ -23,6 +23,7 @@ from typing import Any, Final
 from ottla.cluster.api.services import PartitionFetched, PartitionToFetch
 from ottla.cluster.coordination.delivery.dead_letters import DeadLetterWriter
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
+from ottla.cluster.coordination.delivery.job_errors import JobErrors
 from ottla.cluster.coordination.delivery.stored_state import Stored, StoredState
 from ottla.cluster.coordination.delivery.windows import Window
 from ottla.cluster.replicas.archive.cache import RETRY_MS
@@ -112,6 +113,7 @@ class SharePartition:
         self._leadership = hosted.leader
         self.state: Final = StoredState(group, hosted, self)
         self.dead_letters: Final = DeadLetterWriter(group, hosted, self.state, self)
+        self.errors: Final = JobErrors(group, hosted, self.state, self)
         self.members: Final[dict[Member, bool]] = {}
         """The attached sessions, and whether the state was verified since each attached."""
         self.queue: Final[dict[Member, None]] = {}
@@ -302,6 +304,7 @@ class SharePartition:
         if not self.check_leadership():
             return
         if machine is not None:
+            self.errors.follow(machine)
             if self.hosted.start_offset != self._log_start_offset:
                 self._log_start_offset = self.hosted.start_offset
                 machine.delete_before(self._log_start_offset)
@@ -365,6 +368,10 @@ class SharePartition:
             self.drop_windows()
         self.dead_letters.retry_now()
         self.changed()
+
+    def created(self, machine: DeliveryMachine) -> None:
+        """Tell a new machine of the erasures, before a member can report an error."""
+        self.errors.follow(machine)
 
     def discarded(self, machine: DeliveryMachine | None) -> None:
         """End all locks: the state was reset or deleted. The sessions continue with the new one."""

@@ -22,7 +22,10 @@ from ottla.cluster.coordination.delivery.description import describe_partitions
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.session import BrokerShareSession
+from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.delivery.history import AttemptHistory
+from ottla.model.erasure_requests import HolderKind
+from ottla.model.erasures import Erasure, Holding
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidGroupIdError,
@@ -158,6 +161,23 @@ class BrokerDeliveryService:
                 self._count_attempts(partition)
         return self._history.of((group_id, found.topic_id), wall_ms=self.context.clock.wall_ms())
 
+    async def holdings(self, erasures: Sequence[Erasure]) -> list[Holding]:
+        """Return the partitions whose errors of jobs have yet to be checked against an erasure."""
+        index, ids = self.context.metadata.erasures, {each.erasure_id for each in erasures}
+        return [
+            Holding(
+                erasure_id=reach.erasure.erasure_id,
+                place=HolderKind.REPLICA,
+                topic=each.topic_partition.topic,
+                partition=each.topic_partition.partition,
+                reason=each.errors.failure or "the errors of its jobs are being checked",
+            )
+            async for each in paced(self.partitions())
+            if each.state.machine is not None
+            for reach in index.of(key_of(each.hosted), first=each.errors.erasures_applied)
+            if reach.erasure.erasure_id in ids
+        ]
+
     def _count_attempts(self, partition: SharePartition) -> None:
         if (machine := partition.state.machine) is not None:
             key = partition.group.group_id, partition.hosted.topic_id
@@ -216,7 +236,11 @@ class BrokerDeliveryService:
         before, self._image = self._image, image
         for retry in self.context.dead_letter_retries:
             retry.set()
-        if before.brokers is not image.brokers or before.broker_configs is not image.broker_configs:
+        if (
+            before.brokers is not image.brokers
+            or before.broker_configs is not image.broker_configs
+            or len(before.erasures) != len(image.erasures)
+        ):
             self._refresh_all()
             return
         group_ids = changed_keys(before.group_configs, image.group_configs)

@@ -69,6 +69,9 @@ class StateOwner(Protocol):
     def changed(self) -> None:
         """A call to the store has succeeded."""
 
+    def created(self, machine: DeliveryMachine) -> None:
+        """There is a new machine, which nothing has used yet."""
+
     def wait_for(self, members: Sequence[str]) -> None:
         """Wait for these members, which may hold records acquired earlier."""
 
@@ -218,6 +221,7 @@ class StoredState:
             NO_OFFSET if machine is None else Offset(machine.start_offset),
             () if machine is None else machine.take_changes(now_ms=now_ms, wall_ms=wall_ms),
             0 if machine is None else machine.dead_records,
+            0 if machine is None else machine.erasures_applied,
         )
 
     def finish_write(self, write: ShareStateWrite, error: OttlaError | None) -> None:
@@ -284,6 +288,7 @@ class StoredState:
             now_ms=self._clock.now_ms(),
             wall_ms=self._clock.confirmed_ms() or self._clock.wall_ms(),
         )
+        self._owner.created(self.machine)
         return self.machine
 
     def _succeeded(self, *, is_current: bool) -> None:

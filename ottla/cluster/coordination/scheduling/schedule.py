@@ -26,6 +26,7 @@ from ottla.cluster.api.erasure_index import ErasureIndex
 from ottla.cluster.api.forwarding import Forwarder
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
+from ottla.cluster.replicas.erasure.progress import first_unapplied
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.scheduling.entries import entry_offset
@@ -109,7 +110,7 @@ class Schedule:
         self._clock = context.log.clock
         self._latest_ms = 0
         """No delay without a deadline was counted from a later time."""
-        self._erasure_count = 0
+        self._erasures_applied = 0
         """How many erasures of the metadata have been applied to the timetable."""
         self._in_flight: dict[asyncio.Future[PartitionAppended], None] = {}
 
@@ -174,6 +175,7 @@ class Schedule:
 
     async def _load(self) -> None:
         began_ms = self._clock.now_ms()
+        self._erasures_applied = first_unapplied(self.context.erasures, self.partition)
         timetable = self.timetable_type(self.context.random_bytes())
         producers: set[tuple[int, int]] = set()
         start_offset, count = self.log.start_offset, 0
@@ -198,7 +200,7 @@ class Schedule:
         """Remove the records of new erasures, whether or not the log has lost them yet."""
         index, partition = self.context.erasures, self.partition
         erasures, key = index.erasures, (partition.topic_id, partition.topic_partition.partition)
-        if eraser := index.to_apply(key, first=self._erasure_count).eraser():
+        if eraser := index.to_apply(key, first=self._erasures_applied).eraser():
             async for batch in self._batches():
                 if batch.header.base_offset >= eraser.end_offset:
                     break
@@ -208,7 +210,7 @@ class Schedule:
                         if entry is not None and entry_offset(entry) == record.offset:
                             self.timetable.apply(record.offset, record.key, None)
                 await give_way(Work.BROKER)
-        self._erasure_count = len(erasures)
+        self._erasures_applied = len(erasures)
 
     async def _round(self) -> None:
         await self._forget_erased()
@@ -225,7 +227,7 @@ class Schedule:
         except OttlaError:
             timetable.put_back(taken)
             raise
-        if self._erasure_count != len(self.context.erasures.erasures):
+        if self._erasures_applied != len(self.context.erasures.erasures):
             count = 0  # The new one may have some of these.
         timetable.put_back(taken[count:])
         self._deliver(taken[:count])
@@ -299,7 +301,7 @@ class Schedule:
                 timeout_ms=SCHEDULED_DELIVERY_TIMEOUT_MS,
                 topic_id=delivery.topic_id,
                 uses_reserve=True,
-                erasure_count=self._erasure_count,
+                erasure_count=self._erasures_applied,
             )
             self._in_flight[committed] = None
             committed.add_done_callback(partial(self._completed, delivery))

@@ -2,18 +2,19 @@
 
 A scheduled record has no offset or timestamp of its target, so a range cannot select it. But its
 delivery is followed by a tombstone. So each replica waits until those tombstones are written, and
-then compacts its whole log. Nothing records that it has, so it does so again after a restart.
+then compacts its whole log. Only then does it apply that erasure and the later ones, so the log's
+note also records the compaction.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct, field
 
-from ottla.cluster.api.erasure_index import Reach
+from ottla.cluster.api.erasure_index import ErasureIndex, Reach
 from ottla.cluster.replicas.compaction.compactor import Compactor
+from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.limits import SCHEDULED_DELIVERY_TIMEOUT_MS
 from ottla.model.topic_names import SCHEDULED_RECORDS
@@ -25,8 +26,8 @@ SETTLE_MS: Final = SCHEDULED_DELIVERY_TIMEOUT_MS + 5_000
 
 class _Progress(Struct):
     partition: Partition
-    finished: int = -1
-    """The number of the last erasure that it has finished."""
+    erasures_applied: int = 0
+    """For so many of the cluster's erasures, it has been compacted since the start."""
     seen_ms: dict[int, int] = field(default_factory=dict)
     """When each later one was first seen."""
     target: tuple[int, int] | None = None
@@ -36,21 +37,19 @@ class _Progress(Struct):
 class DeliveredRecords:
     """See the module. Used on the event loop, by the task that also compacts."""
 
-    def __init__(self, compactor: Compactor, clock: BrokerClock) -> None:
+    def __init__(self, index: ErasureIndex, compactor: Compactor, clock: BrokerClock) -> None:
+        self._index = index
         self._compactor = compactor
         self._clock = clock
         self._progress: dict[int, _Progress] = {}
 
-    def unfinished(self, partition: Partition, reaches: Sequence[Reach]) -> dict[str, str]:
-        """Return the ids of the erasures for which a replica must be compacted, with the reason."""
-        return {
-            each.erasure.erasure_id: "delivered records are yet to be compacted"
-            for each in self._waiting(partition, reaches)
-        }
+    def first_waiting(self, partition: Partition) -> int | None:
+        """Return the number of the oldest erasure for which a replica must be compacted."""
+        return next((each.number for each in self._waiting(partition)), None)
 
-    async def apply(self, partition: Partition, reaches: Sequence[Reach]) -> None:
+    async def apply(self, partition: Partition) -> None:
         """Take the next step; raises :exc:`StorageError`."""
-        waiting = self._waiting(partition, reaches)
+        waiting = self._waiting(partition)
         if not waiting:
             return
         progress, log = self._progress_of(partition), partition.log
@@ -63,7 +62,7 @@ class DeliveredRecords:
             progress.target = settled[-1], log.log_end_offset
         number, end_offset = progress.target
         if await self._compactor.compact_to(partition, min(end_offset, log.log_end_offset)):
-            progress.finished, progress.target = number, None
+            progress.erasures_applied, progress.target = number + 1, None
             progress.seen_ms = {it: ms for it, ms in progress.seen_ms.items() if it > number}
 
     def _is_settled(self, reach: Reach, progress: _Progress) -> bool:
@@ -73,14 +72,15 @@ class DeliveredRecords:
             or self._clock.confirmed_ms() - reach.erasure.requested_at_ms >= SETTLE_MS
         )
 
-    def _waiting(self, partition: Partition, reaches: Sequence[Reach]) -> list[Reach]:
+    def _waiting(self, partition: Partition) -> list[Reach]:
         if partition.topic_partition.topic != SCHEDULED_RECORDS:
             return []
-        finished = self._progress_of(partition).finished
+        noted = partition.log.erasure_note.done.erasures_applied
+        first = max(noted, self._progress_of(partition).erasures_applied)
         return [
             each
-            for each in reaches
-            if each.number > finished and each.offsets.end_offset and each.erasure.has_ranges
+            for each in self._index.of(key_of(partition), first=first)
+            if each.offsets.end_offset and each.erasure.has_ranges
         ]
 
     def _progress_of(self, partition: Partition) -> _Progress:

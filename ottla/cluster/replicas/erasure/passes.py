@@ -29,7 +29,6 @@ from ottla.cluster.replicas.compaction.swaps import LogChangedError
 from ottla.cluster.replicas.erasure.progress import (
     is_catching_up,
     key_of,
-    reached_end,
     unapplied_in,
 )
 from ottla.cluster.replicas.partitions.partition import Partition
@@ -90,17 +89,18 @@ class ErasurePasses:
         self._gives_way = True
         await self._compactions.stop()
 
-    async def apply(self, partition: Partition) -> None:
-        """Apply all known erasures to what a replica has now.
+    async def apply(self, partition: Partition, count: int) -> None:
+        """Apply the cluster's first ``count`` erasures to what a replica has now.
 
         Raises:
             LogChangedError: it was truncated, split or removed meanwhile.
             PassFailedError, StorageError: the disk is full, damaged or has failed.
         """
         log = partition.log
+        shortenings, searched_offset = log.shortenings, 0
         for _ in range(_PASSES_MAX):
-            self._check(partition, log.shortenings)
-            plan = self._plan(partition)
+            self._check(partition, shortenings)
+            plan = self._plan(partition, count, searched_offset)
             if plan is None:
                 return
             if not plan.is_synced:
@@ -115,19 +115,22 @@ class ErasurePasses:
                 # If it was closed meanwhile, the next pass rewrites it all the same.
                 if log.closed_end_offset == plan.active_offset:
                     log.roll(now_ms=self._wall_ms())
-                await self._write(partition, plan, replace(plan.done, offset=end_offset))
+                searched_offset = end_offset
+                # A lower offset in the note would have all earlier erasures applied again.
+                if end_offset >= log.erasure_note.done.offset:
+                    await self._write(partition, plan, replace(plan.done, offset=end_offset))
             else:
                 await self._finish(partition, plan)
                 return
 
-    def _plan(self, partition: Partition) -> _Plan | None:
-        log, index = partition.log, self._index
+    def _plan(self, partition: Partition, count: int, searched_offset: int) -> _Plan | None:
+        log, index, key = partition.log, self._index, key_of(partition)
         partition.apply_journaled()
-        done, reaches = log.erasure_note.done, index.of(key_of(partition))
-        unapplied = unapplied_in(index, partition)
-        end_offset = reached_end(index, partition)
-        last = index.number_of(done.erasure_id)
-        if not any(reach.number > last for reach, _ in unapplied):
+        done = log.erasure_note.done
+        unapplied = [each for each in unapplied_in(index, partition) if each[0].number < count]
+        end_offset = min(log.log_end_offset, index.end_offset(key, count=count))
+        if not any(reach.number >= done.erasures_applied for reach, _ in unapplied):
+            reaches = index.of(key)
             if any(is_catching_up(partition, each.offsets) for each in reaches):
                 # Otherwise each pass would read the growing segment from its start.
                 end_offset = min(end_offset, log.closed_end_offset)
@@ -140,6 +143,7 @@ class ErasurePasses:
             each
             for each in log.segments.all
             if each.base_offset < end_offset
+            and searched_offset < each.extent.next_offset
             and any(
                 offsets.start < each.extent.next_offset and each.base_offset < offsets.stop
                 for offsets in ranges
@@ -158,7 +162,7 @@ class ErasurePasses:
             ],
             active_offset=log.closed_end_offset,
             is_synced=all(each.synced or each is log.segments.active for each in segments),
-            done=ErasedTo(erasure_id=reaches[-1].erasure.erasure_id, offset=end_offset),
+            done=ErasedTo(erasures_applied=count, offset=end_offset),
             shortenings=log.shortenings,
         )
 

@@ -8,10 +8,21 @@ way between them. A replica that is added or truncated later starts again where 
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from ottla.cluster.api.erasure_index import ErasureIndex, PartitionKey, Reach
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.erasures import PartitionReach
 from ottla.storage.log.log import PartitionLog
+
+
+class Unfinished(NamedTuple):
+    """A replica's progress. All later erasures count as unfinished too."""
+
+    erasures_applied: int
+    """How many of the cluster's erasures it has finished."""
+    reason: str = ""
+    """What the next one waits for, if it is not just its turn."""
 
 
 def reached_end(index: ErasureIndex, partition: Partition) -> int:
@@ -19,37 +30,40 @@ def reached_end(index: ErasureIndex, partition: Partition) -> int:
     return min(partition.log.log_end_offset, index.end_offset(key_of(partition)))
 
 
+def first_unapplied(index: ErasureIndex, partition: Partition) -> int:
+    """Return how many of the cluster's erasures have no records in the replica's local log."""
+    unapplied = unapplied_in(index, partition)
+    return unapplied[0][0].number if unapplied else len(index.erasures)
+
+
 def unapplied_in(index: ErasureIndex, partition: Partition) -> list[tuple[Reach, range]]:
     """Return the offsets of the replica's log that must still be searched, for each erasure."""
-    log = partition.log
+    log, key = partition.log, key_of(partition)
     done = log.erasure_note.done
-    last = index.number_of(done.erasure_id)
+    is_whole = done.offset >= index.end_offset(key, count=done.erasures_applied)
     found = []
-    for reach in index.of(key_of(partition)):
+    for reach in index.of(key, first=done.erasures_applied if is_whole else 0):
         start, end = reach.offsets.start_offset, _end_in(log, reach.offsets)
-        if reach.number > last:
+        if reach.number >= done.erasures_applied:
             found.append((reach, range(start, end)))
         elif offsets := range(max(start, done.offset), end):
             found.append((reach, offsets))
     return found
 
 
-def unfinished_in(index: ErasureIndex, partition: Partition) -> dict[str, str]:
-    """Return the ids of the erasures that a replica has not finished, with what it awaits."""
-    reaches = index.of(key_of(partition))
+def first_unfinished(index: ErasureIndex, partition: Partition, first: int) -> Unfinished | None:
+    """Return the oldest erasure from number ``first`` on that a replica has not finished."""
+    key = key_of(partition)
     if partition.is_truncating:
-        return {each.erasure.erasure_id: "it is being truncated" for each in reaches}
+        return Unfinished(0, "it is being truncated")
     partition.apply_journaled()
-    found = {
-        each.erasure.erasure_id: reason
-        for each in reaches
-        if (reason := awaited(partition, each.offsets))
-    }
-    for reach, _ in unapplied_in(index, partition):
-        found.setdefault(reach.erasure.erasure_id, "")
-    if reaches and partition.log.erasure_note.done.is_rewriting:
-        found.setdefault(reaches[-1].erasure.erasure_id, "")
-    return found
+    unapplied = first_unapplied(index, partition)
+    if partition.log.erasure_note.done.is_rewriting:
+        unapplied = min(unapplied, index.of(key)[-1].number)
+    for reach in index.of(key, first=min(first, unapplied)):
+        if (reason := awaited(partition, reach.offsets)) or reach.number >= unapplied:
+            return Unfinished(reach.number, reason)
+    return None
 
 
 def key_of(partition: Partition) -> PartitionKey:

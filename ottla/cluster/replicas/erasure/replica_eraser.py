@@ -11,7 +11,7 @@ segment also reports the erasure until those caches have expired.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
@@ -21,7 +21,7 @@ from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.compaction.swaps import LogChangedError
 from ottla.cluster.replicas.erasure.delivered import DeliveredRecords
 from ottla.cluster.replicas.erasure.passes import ErasurePasses, PassFailedError
-from ottla.cluster.replicas.erasure.progress import reached_end, unfinished_in
+from ottla.cluster.replicas.erasure.progress import Unfinished, first_unfinished, reached_end
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.model.erasure_requests import HolderKind
@@ -30,6 +30,7 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CHUNK_KEPT_MS
+from ottla.model.replacing import replace
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.runtime.scheduler import paced
@@ -42,8 +43,28 @@ CACHED_MS: Final = CHUNK_KEPT_MS + 2_000
 
 ERASURE_FAILED: Final = Event("erasure.failed", Severity.WARNING)
 
-_Unfinished = dict[tuple[TopicPartition, str], str]
-"""What each replica awaits, for each erasure."""
+
+class _Held(NamedTuple):
+    """A partition that may have records of all but the cluster's first so many erasures."""
+
+    name: TopicPartition
+    erasures_applied: int
+    reason: str = ""
+
+
+class _Finished(NamedTuple):
+    """A replica that has finished so many erasures, with what would change that."""
+
+    partition: Partition
+    cuts: int
+    end_offset: int
+    erasures_applied: int
+
+
+class _Cached(NamedTuple):
+    key: PartitionKey
+    held: _Held
+    until_ms: int
 
 
 class _Failure(NamedTuple):
@@ -77,7 +98,7 @@ class ReplicaEraser:
             wait_for_syncs=wait_for_syncs,
             discard_index=discard_index,
         )
-        self._delivered = DeliveredRecords(compactor, clock)
+        self._delivered = DeliveredRecords(index, compactor, clock)
         self._swaps = compactor.swaps
         compactor.erase = self.run_due
         self._sweep = sweep
@@ -85,31 +106,25 @@ class ReplicaEraser:
         self._assigned: dict[PartitionKey, TopicPartition] = {}
         """This broker's partitions that an erasure reaches."""
         self._assigned_in: ClusterImage | None = None
-        self._finished: dict[PartitionKey, tuple[Partition, int, int, int]] = {}
-        """The replicas that have finished everything, with what would change that."""
+        self._finished: dict[PartitionKey, _Finished] = {}
         self._failures: dict[PartitionKey, _Failure] = {}
-        self._unswept: _Unfinished = {}
+        self._unswept: dict[PartitionKey, _Held] = {}
         """What has been unfinished at some time since the last sweep."""
         self._swept_count = 0
         """How many erasures there were at the last sweep."""
         self._sweep_failure = ""
-        self._cached_until_ms: dict[tuple[TopicPartition, str], int] = {}
+        self._cached: list[_Cached] = []
 
     async def holdings(self, erasures: Sequence[Erasure]) -> Iterable[Holding]:
         """Return what this broker's replicas and journal may still have of some erasures."""
-        ids = {each.erasure_id for each in erasures}
         unfinished = await self._unfinished()
-        found = [
-            Holding(
-                erasure_id=erasure_id,
-                place=HolderKind.REPLICA,
-                topic=name.topic,
-                partition=name.partition,
-                reason=unfinished.get((name, erasure_id), self._sweep_failure),
-            )
-            for name, erasure_id in self._unswept | unfinished
-            if erasure_id in ids
-        ]
+        found = []
+        async for key, unswept in paced(list(self._unswept.items())):
+            held = unfinished.get(key)
+            for number, holding in self._holdings_in(key, unswept, erasures):
+                is_unfinished = held is not None and number >= held.erasures_applied
+                reason = held.reason if held and is_unfinished else self._sweep_failure
+                found.append(replace(holding, reason=reason))
         return found + [
             Holding(
                 erasure_id=each.erasure_id, place=HolderKind.JOURNAL, reason=self._sweep_failure
@@ -120,40 +135,55 @@ class ReplicaEraser:
 
     async def cached(self, erasures: Sequence[Erasure]) -> Iterable[Holding]:
         """Return what subscribers may still get from a cache. Ask after :meth:`holdings`."""
-        ids, now_ms = {each.erasure_id for each in erasures}, self._clock.now_ms()
-        return [
-            Holding(
-                erasure_id=erasure_id,
-                place=HolderKind.REPLICA,
-                topic=name.topic,
-                partition=name.partition,
-                reason="its records stay cached for a few seconds",
-            )
-            for (name, erasure_id), until_ms in self._cached_until_ms.items()
-            if erasure_id in ids and now_ms < until_ms
+        now_ms = self._clock.now_ms()
+        found = [
+            holding
+            async for key, held, until_ms in paced(list(self._cached))
+            if now_ms < until_ms
+            for _, holding in self._holdings_in(key, held, erasures)
         ]
+        return list(dict.fromkeys(found))
+
+    def _holdings_in(
+        self, key: PartitionKey, held: _Held, erasures: Sequence[Erasure]
+    ) -> Iterator[tuple[int, Holding]]:
+        ids = {each.erasure_id for each in erasures}
+        reaches = self._index.of(key, first=held.erasures_applied)
+        for number, erasure_id in {it.number: it.erasure.erasure_id for it in reaches}.items():
+            if erasure_id in ids:
+                topic, partition = held.name
+                holding = Holding(
+                    erasure_id=erasure_id,
+                    place=HolderKind.REPLICA,
+                    topic=topic,
+                    partition=partition,
+                    reason=held.reason,
+                )
+                yield number, holding
 
     async def run_due(self) -> None:
         """Do all that can be done now. Not while a log is being compacted."""
-        if not (known := len(self._hosted.image.erasures)):
+        if not self._hosted.image.erasures:
             return
         now_ms = self._clock.now_ms()
-        self._cached_until_ms = {k: v for k, v in self._cached_until_ms.items() if now_ms < v}
+        self._cached = [each for each in self._cached if now_ms < each.until_ms]
         if unfinished := await self._unfinished():
-            names = {name for name, _ in unfinished}
-            async for key, name in paced(list(self._assigned.items())):
-                if name in names and (partition := self._hosted.by_topic_id(*key)) is not None:
+            async for key in paced(unfinished):
+                if (partition := self._hosted.by_topic_id(*key)) is not None:
                     erased_segments = partition.log.erased_segments
                     await self._apply(key, partition)
-                    for each in self._index.of(key, first=known):  # It may have applied them too.
-                        self._unswept.setdefault((name, each.erasure.erasure_id), "")
                     if partition.log.erased_segments != erased_segments:
-                        self._wait_for_caches(name)
+                        self._wait_for_caches(key)
             await self._passes.end_round()
         count = len(self._hosted.image.erasures)
         unfinished = await self._unfinished()
-        if (finished := self._unswept.keys() - unfinished.keys()) or count > self._swept_count:
-            await self._sweep_after(finished, count)
+        advanced = {
+            key: unfinished.get(key)
+            for key, held in self._unswept.items()
+            if key not in unfinished or unfinished[key].erasures_applied > held.erasures_applied
+        }
+        if advanced or count > self._swept_count:
+            await self._sweep_after(advanced, count)
 
     async def _apply(self, key: PartitionKey, partition: Partition) -> None:
         failure = self._failures.get(key)
@@ -161,8 +191,10 @@ class ReplicaEraser:
             return
         try:
             with suppress(LogChangedError):
-                await self._passes.apply(partition)
-                await self._delivered.apply(partition, self._index.of(key))
+                await self._delivered.apply(partition)
+                waiting = self._delivered.first_waiting(partition)
+                count = len(self._index.erasures) if waiting is None else waiting
+                await self._passes.apply(partition, count)
         except (PassFailedError, StorageError) as error:
             if isinstance(error, StorageError) and self._swaps.is_hosted(partition):
                 partition.directory.fail(error)
@@ -172,14 +204,14 @@ class ReplicaEraser:
         else:
             self._failures.pop(key, None)
 
-    def _wait_for_caches(self, name: TopicPartition) -> None:
-        until_ms = self._clock.now_ms() + CACHED_MS
-        self._cached_until_ms |= {each: until_ms for each in self._unswept if each[0] == name}
+    def _wait_for_caches(self, key: PartitionKey) -> None:
+        held = self._unswept[key]._replace(reason="its records stay cached for a few seconds")
+        self._cached.append(_Cached(key, held, self._clock.now_ms() + CACHED_MS))
 
-    async def _sweep_after(self, finished: set[tuple[TopicPartition, str]], count: int) -> None:
+    async def _sweep_after(self, advanced: Mapping[PartitionKey, _Held | None], count: int) -> None:
         try:
             await self._sweep()
-            for name in sorted({name for name, _ in finished}):
+            for name in sorted(self._unswept[key].name for key in advanced):
                 if (partition := self._hosted.partitions.get(name)) is not None:
                     await self._swaps.on_log_thread(partial(_sync_removals, partition))
         except (OSError, StorageError) as error:
@@ -187,36 +219,41 @@ class ReplicaEraser:
             emit(ERASURE_FAILED, about="sweep", reason=self._sweep_failure)
             return
         self._swept_count, self._sweep_failure = count, ""
-        for each in finished:
-            del self._unswept[each]
+        for key, held in advanced.items():
+            if held is None:
+                del self._unswept[key]
+            else:
+                self._unswept[key] = held
 
-    async def _unfinished(self) -> _Unfinished:
+    async def _unfinished(self) -> dict[PartitionKey, _Held]:
         """Look at all replicas, and remember the result for the next sweep."""
         await self._follow_metadata()
-        found: _Unfinished = {}
+        found = {}
         async for key, name in paced(list(self._assigned.items())):
-            for erasure_id, reason in self._unfinished_in(key, name).items():
-                found[name, erasure_id] = reason
-        self._unswept |= found
+            if (unfinished := self._unfinished_in(key, name)) is not None:
+                held = found[key] = _Held(name, *unfinished)
+                if held.erasures_applied < self._unswept.setdefault(key, held).erasures_applied:
+                    self._unswept[key] = held
         return found
 
-    def _unfinished_in(self, key: PartitionKey, name: TopicPartition) -> dict[str, str]:
-        reaches, partition = self._index.of(key), self._hosted.by_topic_id(*key)
+    def _unfinished_in(self, key: PartitionKey, name: TopicPartition) -> Unfinished | None:
+        index, partition = self._index, self._hosted.by_topic_id(*key)
         if partition is None:
             self._finished.pop(key, None)
             error = self._hosted.offline.get(name)
-            reason = "" if error is None else f"it is offline: {error}"
-            return {each.erasure.erasure_id: reason for each in reaches}
-        state = partition, len(reaches), partition.log.cuts, reached_end(self._index, partition)
-        if self._finished.get(key) == state and not partition.is_truncating:
-            return {}
-        found = self._delivered.unfinished(partition, reaches) | unfinished_in(
-            self._index, partition
-        )
-        if not found:
+            return Unfinished(0, "" if error is None else f"it is offline: {error}")
+        count, known = index.of(key)[-1].number + 1, self._finished.get(key)
+        state = _Finished(partition, partition.log.cuts, reached_end(index, partition), count)
+        if known == state and not partition.is_truncating:
+            return None
+        first = known.erasures_applied if known and known[:2] == state[:2] else 0
+        found = first_unfinished(index, partition, first)
+        if found is None:
             self._finished[key] = state
         elif (failure := self._failures.get(key)) is not None:
-            return dict.fromkeys(found, failure.reason)
+            return found._replace(reason=failure.reason)
+        elif not found.reason and self._delivered.first_waiting(partition) is not None:
+            return found._replace(reason="delivered records are yet to be compacted")
         return found
 
     async def _follow_metadata(self) -> None:

@@ -1,7 +1,4 @@
-"""Applies erasures to the directories that are kept for the operator, on the log thread.
-
-Progress is not stored: such directories are rare, and after a restart they are searched again.
-"""
+"""Applies erasures to the directories that are kept for the operator, on the log thread."""
 
 from __future__ import annotations
 
@@ -55,15 +52,18 @@ class KeptEraser:
 
     async def holdings(self, erasures: Sequence[Erasure]) -> list[Holding]:
         """Return the directories to which one of ``erasures`` is not applied yet."""
+        ids = {each.erasure_id for each in erasures}
         return [
             Holding(
                 erasure_id=erasure.erasure_id,
                 place=HolderKind.KEPT_DIRECTORY,
-                topic=unerased.partition.topic,
-                partition=unerased.partition.partition,
+                topic=partition.topic,
+                partition=partition.partition,
                 reason=f"{unerased.path} cannot be rewritten: {failure}" if failure else "",
             )
-            for unerased in self._kept.unerased(erasures)
+            for unerased in self._kept.unerased(self._metadata.image.erasures)
             for failure in [self._failures.get(unerased.path.name)]
-            for erasure in unerased.erasures
+            for (partition, _), pending in unerased.erasures.items()
+            for erasure in pending
+            if erasure.erasure_id in ids
         ]

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.erasures import AskLogEnds, LogEnds, PartitionId
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
+from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
@@ -22,7 +24,7 @@ from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import BrokerId
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
-from ottla.model.topic_names import no_partition_error, replaced_topic_error
+from ottla.model.topic_names import CONSUMER_OFFSETS, no_partition_error, replaced_topic_error
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.scheduler import paced
 
@@ -34,16 +36,29 @@ _PAUSE_MAX_MS: Final = 500
 
 
 async def led_here(
-    replicas: ReplicaManager, gate: CopyGate, erasure_id: str, partitions: Sequence[PartitionId]
+    replicas: ReplicaManager,
+    gate: CopyGate,
+    groups: Mapping[int, HostedGroups],
+    erasure_id: str,
+    partitions: Sequence[PartitionId],
 ) -> LogEnds:
-    """Return the whole logs of those partitions that this broker leads, and hold their copies."""
+    """Return the whole logs of those partitions that this broker leads, and hold their copies.
+
+    A partition of ``__consumer_offsets`` without errors of jobs counts as empty.
+    """
+
+    def end_of(replica: Partition) -> int:
+        topic, number = replica.topic_partition
+        shard = groups.get(number) if topic == CONSUMER_OFFSETS else None
+        return 0 if shard and not shard.may_have_job_errors else replica.log.log_end_offset
+
     if not await gate.hold(erasure_id, partitions):
         return {}
     return {
         each: PartitionReach(
             partition=each.partition,
             leader_epoch=replica.leader.leader_epoch,
-            end_offset=replica.log.log_end_offset,
+            end_offset=end_of(replica),
         )
         async for each in paced(partitions)
         if (replica := replicas.by_topic_id(*each)) is not None and replica.is_leader

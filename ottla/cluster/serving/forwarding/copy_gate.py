@@ -2,7 +2,8 @@
 
 A copy must lie within an erasure's reach, or be built by a broker that knew the erasure. So the
 leader of its destination appends none between stating its log end and seeing the erasure. After
-that it rejects those that were built before, and their senders build them again.
+that it rejects those that were built before, and their senders build them again. A group
+coordinator cannot wait, so it leaves the errors of jobs out of its records meanwhile.
 
 A hold lives in one leader's memory, and expires if the erasure does not come. The controller
 therefore rejects a reach that is old, or whose leaders have changed.
@@ -10,6 +11,7 @@ therefore rejects a reach that is old, or whose leaders have changed.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection
 from typing import Final
 
@@ -55,6 +57,12 @@ class CopyGate:
         self._holds[erasure_id] = _Hold(held, self._clock.now_ms() + HOLD_MS)
         return True
 
+    async def run(self) -> None:
+        """End the holds of erasures that were never recorded, until cancelled."""
+        while True:
+            await asyncio.sleep(REACH_AGE_MAX_MS / 1000)
+            await self.expire()
+
     async def expire(self) -> None:
         """End the old holds, once the controller confirms that this broker has missed nothing."""
         self._end_recorded()
@@ -79,6 +87,12 @@ class CopyGate:
         is_held = any(key in each.partitions for each in self._holds.values())
         if is_held or self._metadata.erasures.of(key, first=erasure_count):
             raise LeaderNotAvailableError(f"an erasure in {name} is starting; retry")
+
+    def is_open(self, erasures_applied: int) -> bool:
+        """Return whether a coordinator that knows so many erasures may append errors of jobs."""
+        if self._holds:
+            self._end_recorded()
+        return not self._holds and erasures_applied == len(self._metadata.image.erasures)
 
     def _end_recorded(self) -> None:
         index = self._metadata.erasures

@@ -161,7 +161,7 @@ class _Connection:
         ranges: dict[TopicPartition, list[Acknowledgement]] = {}
         for each in outcomes:
             self._jobs.acknowledging(each.job, each.kind, by=self)
-            _extend(ranges.setdefault(each.job.partition, []), each)
+            _extend(ranges.setdefault(each.job.partition, []), each, self._jobs.of(each.job).value)
         asked = {partition: self._moment(partition) for partition in ranges}
         parts = [PartitionToAcknowledge(partition, some) for partition, some in ranges.items()]
         results = {result.topic_partition: result for result in await session.acknowledge(parts)}
@@ -178,7 +178,9 @@ class _Connection:
                 raise Violation("NothingUnexpected", f"{self} got {result.error!r} for {each}")
 
 
-def _extend(ranges: list[Acknowledgement], outcome: Outcome) -> None:
+def _extend(ranges: list[Acknowledgement], outcome: Outcome, value: bytes | None) -> None:
+    """The error of a single job quotes it, so that an erasure has to find that too."""
+    reason = f"{value!r:.50} failed"
     first, end = outcome.job.offset, outcome.job.offset + 1
     last = ranges[-1] if ranges else None
     if last and (last.end_offset, last.type, last.retry_after_ms) == (
@@ -186,8 +188,8 @@ def _extend(ranges: list[Acknowledgement], outcome: Outcome) -> None:
         outcome.kind,
         outcome.retry_after_ms,
     ):
-        first = Offset(ranges.pop().first_offset)
-    ranges.append(Acknowledgement(first, end, outcome.kind, outcome.retry_after_ms, "it failed"))
+        first, reason = Offset(ranges.pop().first_offset), "they failed"
+    ranges.append(Acknowledgement(first, end, outcome.kind, outcome.retry_after_ms, reason))
 
 
 class ShareWorker(CoroutineClient):

@@ -64,7 +64,7 @@ class Coordinator:
 
     def _write(self, group_id, write):
         try:
-            self.states[group_id, write.partition].write(write)
+            self.states[group_id, write.partition].write(write, ())
         except OttlaError as error:
             return error
         return None

@@ -139,7 +139,7 @@ async def test_record_keeps_as_many_headers_as_the_dead_letter_has_space_for(wor
 
     await create_topic(world)
 
-    assert dead_letters.own_headers(world.letters()[0].headers) == headers[7:]
+    assert dead_letters.own_headers(world.letters()[0].headers) == headers[8:]
 
 
 @in_timed_world

@@ -1,8 +1,13 @@
-"""A queue goes on across erased jobs, and neither delivers nor copies them."""
+"""A queue goes on across erased jobs, and neither delivers nor copies them, or their errors."""
 
+import pytest
+
+from ottla.cluster.coordination.delivery.jobs import list_jobs
 from ottla.model import dead_letters
+from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import AcknowledgeType
 from tests.batches import TIMESTAMP_MS, batch
+from tests.cluster.coordination.delivery.sharing import GROUP, JOBS
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS, reject, written
 from tests.erasures import erase, reach_of, request
 
@@ -18,24 +23,60 @@ async def test_jobs_that_were_read_ahead_are_not_delivered_after_their_erasure(s
     assert await member.take(10) == [(2, 3, 1)]
 
 
-async def test_dead_letter_of_a_job_that_was_erased_in_flight_has_no_copy(sharing):
+async def fail_both(sharing, kind, *, before_failure=None, **details):
+    """Have a member fail the jobs of Ada and Bob, with errors that quote them."""
+    for key in (b"ada", b"bob"):
+        await sharing.send(batch(b'{"to": "%b"}' % key, key=key))
+    member = sharing.member()
+    await member.take(2)
+    if before_failure is not None:
+        await before_failure(sharing)
+    for offset, name in enumerate(("ada", "bob")):
+        await member.acknowledge(offset, offset + 1, kind, reason=f"no {name}", **details)
+
+
+async def erase_ada(sharing):
+    await request(sharing, reach_of(sharing.partition("jobs")), keys=[b"ada"])
+
+
+def stored_errors(sharing):
+    writes = (write for call in sharing.store.writes for write in call if write.erasures_applied)
+    return {each.cause for write in writes for each in write.ranges} - {""}
+
+
+@pytest.mark.parametrize("is_in_flight", [True, False])
+async def test_erased_job_is_finished_and_only_the_other_error_is_stored(sharing, is_in_flight):
+    before = erase_ada if is_in_flight else None
+    await fail_both(sharing, AcknowledgeType.RELEASE, before_failure=before, retry_after_ms=60_000)
+    if not is_in_flight:
+        await erase_ada(sharing)
+        assert await sharing.delivery.holdings(sharing.image.erasures)
+
+    await sharing.described_when(lambda each: each.retrying == 1 and stored_errors(sharing))
+
+    (job,) = await list_jobs(sharing.delivery.load(GROUP, JOBS), DeliveryState.RETRYING, 0, 10)
+    assert (job.first_offset, job.last_error, stored_errors(sharing)) == (1, "no bob", {"no bob"})
+    assert not await sharing.delivery.holdings(sharing.image.erasures)
+
+
+async def test_job_that_was_erased_in_flight_gets_no_dead_letter(sharing):
     await sharing.create_topic("dlq.jobs", **ENABLED)
     await sharing.configure(**SETTINGS)
-    await sharing.send(batch(b"secret", key=b"ada"))
-    member = sharing.member()
-    await member.take(1)
 
-    await request(sharing, reach_of(sharing.partition("jobs")), keys=[b"ada"])
-    await member.acknowledge(0, 1, AcknowledgeType.REJECT)
+    await fail_both(sharing, AcknowledgeType.REJECT, before_failure=erase_ada)
 
     (letter,) = await written(sharing)
-    assert (letter.key, letter.value) == (None, None)
+    assert (letter.key, dict(letter.headers)[dead_letters.MESSAGE]) == (b"bob", b"no bob")
 
 
-async def test_dead_letter_has_the_timestamp_of_its_original(sharing):
+async def test_dead_letter_has_the_timestamp_and_the_topic_id_of_its_original(sharing):
     await sharing.create_topic("dlq.jobs", **ENABLED)
 
     await reject(sharing, batch(b"v"))
 
     (letter,) = await written(sharing)
     assert dict(letter.headers)[dead_letters.TIMESTAMP] == b"%d" % TIMESTAMP_MS
+    assert (
+        dict(letter.headers)[dead_letters.TOPIC_ID].decode()
+        == sharing.partition("jobs").topic_id.hex
+    )

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
-from ottla.cluster.coordination.delivery.dead_letters import DEAD_LETTERS_AT_ONCE_MAX
+from ottla.cluster.coordination.delivery.originals import RECORDS_AT_ONCE_MAX
 from ottla.cluster.coordination.delivery.partition import RECLAIM_WAIT_MAX_MS
 from ottla.model import dead_letters
 from ottla.model.errors import (
@@ -426,7 +426,7 @@ def counts_of_batches(sharing):
 @pytest.mark.parametrize(
     ("values", "counts"),
     [
-        ([b""] * (DEAD_LETTERS_AT_ONCE_MAX + 1), [DEAD_LETTERS_AT_ONCE_MAX, 1]),
+        ([b""] * (RECORDS_AT_ONCE_MAX + 1), [RECORDS_AT_ONCE_MAX, 1]),
         ([bytes(100_000)] * 5, [2, 2, 1]),
     ],
     ids=["count", "size"],

@@ -12,9 +12,11 @@ from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
+from ottla.record.checksum import crc32c
 from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.simulation.machines.disk import SimulatedCrash
-from ottla.storage.log.erasure_note import FILE_NAME
+from ottla.storage.log.erasure_note import FILE_NAME, ErasedTo
+from ottla.storage.text_checkpoint import encode_lines
 from tests.batches import batch
 from tests.cluster.compactions import CompactionsHere
 from tests.cluster.replicas.replication.copying import Pair
@@ -115,6 +117,7 @@ async def test_records_of_an_erasure_that_arrives_during_a_pass_count_as_cached_
     eraser = eraser_of(world, compactions)
 
     await eraser.run_due()
+    await eraser.run_due()
 
     assert files_with(world.disk, b"eve") == []
     assert [each.topic for each in await eraser.cached([later])] == ["web"]
@@ -158,11 +161,42 @@ async def test_damaged_note_makes_the_replica_search_again():
     async with running() as world:
         await erase(world, reach_of(await fill(world)), keys=[ADA])
     path = DIRECTORY / "web-0" / FILE_NAME
-    world.disk.replace(path, world.disk.read(path).replace(b"e0 6", b"e0 7"))
+    world.disk.replace(path, world.disk.read(path).replace(b"#1 6", b"#1 7"))
 
     async with running(world.disk) as world:
         await until(lambda: world.partition().high_watermark == 6)
         assert (HolderKind.REPLICA, "") in await held(eraser_of(world), world)
+
+
+async def test_note_with_the_id_of_an_erasure_keeps_its_offset_and_is_searched_once_more():
+    async with running() as world:
+        await erase(world, reach_of(await fill(world)), keys=[ADA])
+    line = f"1 6 0 {crc32c(b'web 0 1 6 0')}"
+    world.disk.replace(DIRECTORY / "web-0" / FILE_NAME, encode_lines([line]))
+
+    async with running(world.disk) as world:
+        await until(lambda: world.partition().high_watermark == 6)
+        note = world.partition().log.erasure_note
+        assert note.done == ErasedTo(offset=6)
+        await eraser_of(world).run_due()
+        assert note.done == ErasedTo(erasures_applied=1, offset=6)
+
+
+async def test_pass_after_many_finished_erasures_gets_only_the_new_one(world):
+    class Recording(CompactionsHere):
+        def run(self, job, ask):
+            applied.update(each.erasure_id for each in job.erasures.erasures)
+            return super().run(job, ask)
+
+    applied, reach = set(), reach_of(await fill(world))
+    for number in range(50):
+        await request(world, reach, keys=[b"%d" % number])
+    await eraser_of(world).run_due()
+    new = await request(world, reach, keys=[ADA])
+
+    await eraser_of(world, Recording(world.disk)).run_due()
+
+    assert applied == {new.erasure_id}
 
 
 async def test_deleted_segments_and_topics_do_not_wait_for_their_delay(world):

@@ -61,9 +61,9 @@ def test_job_that_is_rejected_while_its_erasure_starts_is_not_copied(cluster, is
 
     do(cluster, 0, lambda each: each.subscribe.acknowledge(rejection))
     assert not cluster.image.erasures
-    cluster.until(lambda: results and letters(cluster), 5_000)
+    cluster.wait(5_000)
 
-    assert (results, letters(cluster)) == ([None], [(None, None)])
+    assert (results, letters(cluster)) == ([None], [])
 
 
 @pytest.mark.parametrize("is_at_leader", [True, False])
