@@ -23,9 +23,9 @@ from ottla.client.admin.raw_fetch import fetch_raw
 from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
 from ottla.client.backoff import Retries
 from ottla.client.offset_lookup import LATEST
-from ottla.client.partitioners import crc32_partitioner, partition_for_key, partitioner_of
-from ottla.config.topic_settings import RESTORE_INCOMPLETE, has_key_index
+from ottla.config.topic_settings import KEY_HASH, RESTORE_INCOMPLETE, has_key_index
 from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.contract import CRC32, MURMUR2
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     OffsetNotAvailableError,
@@ -37,6 +37,8 @@ from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch, split_batches, with_header
 from ottla.record.builder import BatchBuilder
+from ottla.record.key_evidence import PARTITIONS_SAMPLED_MAX, RECORDS_SAMPLED, hash_of
+from ottla.record.key_hash import crc32_partition, partition_for_key
 from ottla.record.records import iterate_records
 from ottla.storage.chunks.batches import contiguous
 from ottla.v1.backups_pb2 import RestoreBatchesRequest
@@ -51,10 +53,6 @@ SETTLE_WAIT_MS: Final = 90_000
 FETCH_BYTES: Final = 4 * MIB
 FETCH_WAIT_MS: Final = 1_000
 """For records that a broker has to download from the archive."""
-
-PARTITIONS_SAMPLED_MAX: Final = 8
-KEYS_SAMPLED: Final = 20
-"""Per partition, to recognize the producers' partitioner."""
 
 _POLL_MS: Final = 100
 
@@ -149,27 +147,32 @@ class Placement:
     """Chooses the restored partitions of the interim records, as their producers would have."""
 
     def __init__(self, selection: Selection) -> None:
-        """Recognize the partitioner by the backup's keys; it is murmur2 unless they show CRC-32."""
+        """The hash is the topic's own; if no broker had learned it, the backup's keys show it."""
         (topic,) = selection.topics
+        configs = selection.configs_of(topic)
         self._count = len(topic.partitions)
-        self._is_indexed = has_key_index(selection.configs_of(topic))
+        self._is_indexed = has_key_index(configs)
         self._needs_keys = self._is_indexed or (
             "compact" in selection.settings_of(topic).cleanup_policy
         )
-        with selection.store.threads(1, "ottla-restore-reader") as reader:
-            sample = dict(_sample(selection, reader))
-        self._uses_crc32 = partitioner_of(sample, self._count) == "crc32"
+        key_hash = MURMUR2 if self._is_indexed else configs.get(KEY_HASH.key)
+        if key_hash is None:
+            with selection.store.threads(1, "ottla-restore-reader") as reader:
+                key_hash = hash_of(_sample(selection, reader), self._count, is_compacted=False)
+        self._uses_crc32 = key_hash == CRC32
 
     def partition_of(self, key: bytes | None, source: int, source_count: int) -> int | None:
         """Return the partition of a record; ``None`` if the topic accepts none without a key."""
         if key is None and self._needs_keys:
             return None
-        is_placed = source_count == self._count and not self._is_indexed
-        if is_placed or key is None or (self._uses_crc32 and not key):
+        if key is None or (self._uses_crc32 and not key):
             return source % self._count
-        if self._uses_crc32:
-            return crc32_partitioner(key, range(self._count), ())
-        return partition_for_key(key, self._count)
+        is_placed = source_count == self._count and not self._is_indexed
+        if not self._uses_crc32:
+            return source if is_placed else partition_for_key(key, self._count)
+        # In the recreated topic, which had no keys, Ottla's writers began with murmur2.
+        is_placed = is_placed and source != partition_for_key(key, source_count)
+        return source if is_placed else crc32_partition(key, self._count)
 
 
 def _sample(selection: Selection, reader: Executor) -> Iterator[tuple[bytes, int]]:
@@ -181,7 +184,7 @@ def _sample(selection: Selection, reader: Executor) -> Iterator[tuple[bytes, int
         records = (
             r for each in batches if not each.header.is_control for r in iterate_records(each)
         )
-        yield from ((each.key, number) for each in islice(records, KEYS_SAMPLED) if each.key)
+        yield from ((each.key, number) for each in islice(records, RECORDS_SAMPLED) if each.key)
 
 
 async def append(

@@ -22,7 +22,6 @@ from ottla.http.server import Handler, Response
 from ottla.metrics.instruments import Instruments
 from ottla.model.errors import OttlaError
 from ottla.model.limits import GRPC_CALLS_MAX, KIB
-from ottla.model.registry import LATEST
 from ottla.runtime.posix import open_files_limit
 
 if TYPE_CHECKING:
@@ -85,7 +84,7 @@ class HttpApis:
             lambda: _wired(self._served()[0].publish),
             access=lambda: _wired(self._served()[0].access),
             converting=_wired(self.converting),
-            has_subject=self._has_subject,
+            contract_of=lambda topic: _wired(self._served()[0].contracts).known(topic),
             body_bytes_max=body_bytes_max,
             memory=memory,
         )
@@ -100,7 +99,7 @@ class HttpApis:
             publish=lambda: _wired(self._served()[0].publish),
             access=lambda: _wired(self._served()[0].access),
             converting=_wired(self.converting),
-            has_subject=self._has_subject,
+            contract_of=lambda topic: _wired(self._served()[0].contracts).known(topic),
             body_bytes_max=body_bytes_max,
             memory=memory.responses,
         )
@@ -115,10 +114,6 @@ class HttpApis:
 
         login, memory = self._login(listen, is_enabled=True), self._calls.memory.requests
         return RegistryApi(routes_of(service), guard=self._guard, login=login, memory=memory)
-
-    def _has_subject(self, subject: str) -> bool:
-        """Asking the controller would delay every write to a topic without a schema."""
-        return self._served()[1].image.registry.subject(subject).find(LATEST) is not None
 
     def _served(self) -> tuple[Services, MetadataCache, TokenVerifier | None]:
         assert self._opened is not None, "no request is admitted before the gate opens"

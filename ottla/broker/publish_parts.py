@@ -8,7 +8,7 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.api.services import Services
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
-from ottla.cluster.serving.publish.service import BrokerPublishService
+from ottla.cluster.serving.publish.service import BrokerPublishService, Following
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
@@ -20,7 +20,9 @@ def with_publish(
     control: ControlParts,
     forwarder: BrokerForwarder,
     settings_of: Callable[[Mapping[str, str], ClusterImage], PartitionSettings],
+    *,
     count_publisher: Callable[[int], None],
+    following: Following,
 ) -> Services:
     """Add the service to ``services``, which already apply the caller's rights."""
     publish = BrokerPublishService(
@@ -31,5 +33,6 @@ def with_publish(
         bytes_max=memory_budget().publish_bytes,
         catch_up=control.catch_up,
         count_publisher=count_publisher,
+        following=following,
     )
     return replace(services, publish=publish)

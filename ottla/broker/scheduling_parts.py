@@ -20,6 +20,7 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import SettingsOf
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.dead_letters import record_refusal
+from ottla.cluster.serving.contracts.learning import Contracts
 from ottla.config.broker_config import BrokerConfig
 from ottla.model.acls import Operation
 from ottla.model.errors import OttlaError
@@ -84,6 +85,7 @@ def schedule_intake(
     scheduler: Scheduler,
     control: ControlParts,
     authorizer: Authorizer | None,
+    contracts: Contracts,
 ) -> Intake:
     """Make the intake, which checks each record's target with ``authorizer``."""
 
@@ -100,4 +102,5 @@ def schedule_intake(
         control.catch_up,
         pending_max=config.scheduled_records_max,
         write_denial=write_denial,
+        decide=contracts.decided,
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
@@ -10,11 +10,18 @@ from ottla.broker.access_parts import authorizer_of
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.http_apis import HttpApis, registry_error
 from ottla.broker.registry_port import listen_for_registry, registry_urls
+from ottla.cluster.api.contracts import ContractsService
+from ottla.cluster.api.publish import RecordToPublish
+from ottla.cluster.api.services import Services
+from ottla.cluster.serving.contracts.learning import Contracts
+from ottla.cluster.serving.contracts.service import BrokerContractsService
 from ottla.config.addresses import Address
 from ottla.config.broker_config import BrokerConfig
 from ottla.grpc_api.listeners import GrpcListeners
 from ottla.http.server import HttpServer
 from ottla.model.image import RegistryUrl
+from ottla.model.replacing import replace
+from ottla.schemas.codec.framing import Part
 from ottla.schemas.model import SchemaChecker
 
 if TYPE_CHECKING:
@@ -36,6 +43,7 @@ class SchemaParts:
         self._config = config
         self._apis = apis
         self._control: ControlParts | None = None
+        self._contracts: ContractsService | None = None
         self._checker: SchemaChecker | None = None
         self._server: HttpServer | None = None
         self._worker: WorkerProcess | None = None
@@ -60,12 +68,29 @@ class SchemaParts:
 
     @cached_property
     def converting(self) -> Converting:
-        """What encodes and decodes records for the HTTP API."""
+        """What encodes and decodes records for the HTTP API and for Publish."""
         from ottla.http_api.converting import Converting  # noqa: PLC0415
         from ottla.http_api.schema_worker import SchemaWorker  # noqa: PLC0415
 
         self._worker = worker = SchemaWorker()
-        return Converting(self.service, worker)
+        assert self._contracts is not None, "not wired"
+        return Converting(self.service, worker, self._contracts)
+
+    def add_contracts_to(
+        self, services: Services, contracts: Contracts, control: ControlParts
+    ) -> Services:
+        """Add the service to ``services``, which already apply the caller's rights."""
+        self._control = control
+        self._contracts = BrokerContractsService(
+            contracts, control.metadata, services.access, lambda: self.service
+        )
+        return replace(services, contracts=self._contracts)
+
+    async def encode(
+        self, topic: str, records: Iterable[RecordToPublish], parts: Collection[Part]
+    ) -> list[RecordToPublish]:
+        """Encode the JSON in these parts of published records by the topic's schemas."""
+        return await self.converting.encode_implied(topic, records, parts)
 
     async def start(
         self, control: ControlParts, new_server: Callable[..., HttpServer], grpc: GrpcListeners

@@ -6,6 +6,7 @@ from functools import partial
 
 from ottla import __version__
 from ottla.broker.access_parts import authorizer_of, markers_for_clients
+from ottla.broker.contract_parts import wire_contracts
 from ottla.broker.control_wiring import ControlParts
 from ottla.broker.group_parts import (
     groups_service,
@@ -15,6 +16,7 @@ from ottla.broker.key_service_parts import with_keys
 from ottla.broker.move_parts import disk_meter, wire_moves
 from ottla.broker.publish_parts import with_publish
 from ottla.broker.scheduling_parts import schedule_intake
+from ottla.broker.schema_parts import SchemaParts
 from ottla.broker.wiring import BrokerParts, address_of
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import ProduceService, Services
@@ -26,6 +28,8 @@ from ottla.cluster.replicas.reads.reading import ReadReplicas
 from ottla.cluster.rpc.probes import get_standing
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.service import BrokerAccessService, authorized
+from ottla.cluster.serving.contracts.learning import Contracts
+from ottla.cluster.serving.publish.service import Following
 from ottla.cluster.serving.services.administration import BrokerAdministrationService
 from ottla.cluster.serving.services.archives import BrokerArchivesService
 from ottla.cluster.serving.services.backups import BrokerBackupsService
@@ -51,6 +55,7 @@ def services(
     parts: BrokerParts,
     config: BrokerConfig,
     delivery: BrokerDeliveryService,
+    schemas: SchemaParts,
     *,
     gate: Gate,
     clock: BrokerClock,
@@ -60,8 +65,9 @@ def services(
     authorizer = authorizer_of(config, control.metadata)
     quotas = _quotas(config, control, clock, authorizer)
     topics = ThrottledTopicsService(coordinators.topics, quotas, control.metadata)
+    contracts = wire_contracts(parts)
     served = Services(
-        produce=_produce(parts, config, authorizer, clock),
+        produce=_produce(parts, config, authorizer, contracts, clock),
         fetch=_fetch(parts, gate, clock),
         offsets=_offsets(parts, clock),
         producer_ids=coordinators.producer_ids,
@@ -98,7 +104,14 @@ def services(
     if authorizer is not None:
         served = authorized(served, authorizer, auto_create_topics=config.topics.auto_create)
     parts.subscriptions.queues.services = served
-    count_publisher = parts.description.producers.published
+    served = schemas.add_contracts_to(served, contracts, control)
+    return _with_writers(parts, served, gate, Following(contracts.decided, schemas.encode))
+
+
+def _with_writers(
+    parts: BrokerParts, served: Services, gate: Gate, following: Following
+) -> Services:
+    control, count_publisher = parts.control, parts.description.producers.published
     served = with_keys(
         served,
         control,
@@ -108,19 +121,30 @@ def services(
         settings_of=parts.settings_of,
         count_publisher=count_publisher,
     )
-    forwarder = parts.forwarding.forwarder
-    return with_publish(served, control, forwarder, parts.settings_of, count_publisher)
+    forwarder, settings_of = parts.forwarding.forwarder, parts.settings_of
+    return with_publish(
+        served,
+        control,
+        forwarder,
+        settings_of,
+        count_publisher=count_publisher,
+        following=following,
+    )
 
 
 def _produce(
-    parts: BrokerParts, config: BrokerConfig, authorizer: Authorizer | None, clock: BrokerClock
+    parts: BrokerParts,
+    config: BrokerConfig,
+    authorizer: Authorizer | None,
+    contracts: Contracts,
+    clock: BrokerClock,
 ) -> ProduceService:
     produce = BrokerProduceService(
         parts.replicas,
         commits=parts.waiters.commits,
         clock=clock,
         verifier=parts.coordinators.transactions.verifier,
-        intake=schedule_intake(config, parts.scheduler, parts.control, authorizer),
+        intake=schedule_intake(config, parts.scheduler, parts.control, authorizer, contracts),
         catch_up=parts.control.catch_up,
         admit_keys=parts.key_leader.admit,
     )

@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 
 from ottla.client.addresses import Address
 from ottla.client.rpc import error_from_message
+from ottla.grpc_common.contracts import contract_in
+from ottla.model.contract import Contract
 from ottla.model.errors import (
     LeaderNotAvailableError,
     MetadataError,
@@ -55,6 +57,9 @@ class TopicLeaders:
 
     has_plain_keys: bool = False
     """Whether the topic is known to have no keys in JSON's quotes."""
+
+    contract: Contract | None = None
+    """``None`` for an internal topic, and from an older broker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +179,7 @@ def _leaders(topic: topics_pb2.DescribeTopicsResponse.Topic, offset: int) -> Top
         topic.max_message_bytes,
         topic.topic_id,
         topic.has_plain_keys,
+        contract_in(topic.contract) if topic.HasField("contract") else None,
     )
 
 

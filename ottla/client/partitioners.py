@@ -1,9 +1,8 @@
 """Which partition a record goes to.
 
-Records with a key go where the Java client sends them: murmur2 of the key's bytes, the sign bit
-cleared, modulo the number of partitions. Records with the same key therefore share a partition as
-long as the number of partitions does not change. librdkafka and the clients built on it hash with
-CRC-32 by default; :func:`crc32_partitioner` does the same, for topics that they write too.
+Records with a key follow their topic's hash (:mod:`ottla.record.key_hash`), so those with the same
+key share a partition as long as the number of partitions does not change. The partitioners here
+override that hash.
 
 Records without a key stick to one partition until its batch is full, then move on
 (KIP-480): spreading them one by one would fill many small batches slowly instead of few
@@ -13,12 +12,15 @@ large ones quickly.
 from __future__ import annotations
 
 import random
-import zlib
 from collections.abc import Callable, Mapping, Sequence
+from typing import Final
 
+from ottla.model.contract import CRC32, MURMUR2
+from ottla.record.key_evidence import hash_of
 from ottla.record.key_hash import (
     KEY_BYTES_REMEMBERED_MAX,
     KEYS_REMEMBERED,
+    crc32_partition,
     murmur2,
     partition_for_key,
 )
@@ -26,12 +28,12 @@ from ottla.record.key_hash import (
 __all__ = [
     "KEYS_REMEMBERED",
     "KEY_BYTES_REMEMBERED_MAX",
+    "PARTITIONERS",
     "Partitioner",
     "crc32_partitioner",
     "murmur2",
     "next_sticky_partition",
     "partition_for_key",
-    "partitioner_of",
 ]
 
 Partitioner = Callable[[bytes | None, Sequence[int], Sequence[int]], int]
@@ -50,17 +52,29 @@ def crc32_partitioner(
     """
     if not key:
         return random.choice(available_partitions or all_partitions)  # noqa: S311
-    return all_partitions[zlib.crc32(key) % len(all_partitions)]
+    return all_partitions[crc32_partition(key, len(all_partitions))]
+
+
+def murmur2_partitioner(
+    key: bytes | None, all_partitions: Sequence[int], available_partitions: Sequence[int]
+) -> int:
+    """Choose a key's partition like the Java client, and a random one without a key."""
+    if key is None:
+        return random.choice(available_partitions or all_partitions)  # noqa: S311
+    return all_partitions[partition_for_key(key, len(all_partitions))]
+
+
+PARTITIONERS: Final[Mapping[str, Partitioner]] = {
+    MURMUR2: murmur2_partitioner,
+    CRC32: crc32_partitioner,
+}
+"""By the name of their hash."""
 
 
 def partitioner_of(sample: Mapping[bytes, int], partitions: int) -> str | None:
-    """Return the partitioner that puts every key into its partition, preferring murmur2."""
-    if all(partition_for_key(key, partitions) == found for key, found in sample.items()):
-        return "murmur2"
-    numbers = range(partitions)
-    if all(crc32_partitioner(key, numbers, numbers) == found for key, found in sample.items()):
-        return "crc32"
-    return None
+    """Return the hash that puts the keys into their partitions, preferring murmur2."""
+    found = hash_of(sample.items(), partitions, is_compacted=True) or MURMUR2
+    return found if found in PARTITIONERS else None
 
 
 def next_sticky_partition(

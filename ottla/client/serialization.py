@@ -14,7 +14,7 @@ from contextlib import suppress
 from enum import Enum
 from functools import partial
 from types import NoneType, UnionType
-from typing import Any, Union, get_args, get_origin
+from typing import Any, Final, Union, get_args, get_origin
 
 from ottla.client.settings import Deserializer, Serializer
 from ottla.model.errors import InvalidConfigError
@@ -28,6 +28,9 @@ from ottla.schemas.codec.second_attempt import write_again
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""
+
+RAW_TYPES: Final = (bytes, NoneType, bytearray, memoryview)
+"""Keys and values that no schema encodes."""
 
 
 def to_bytes(name: str, content: object, serializer: Serializer | None) -> bytes | None:

@@ -378,26 +378,27 @@ class ProducerSettings(SchemaSettings):
     """
 
     partitioner: Partitioner | None = None
-    """A function that chooses each record's partition. By default keys are hashed with murmur2, as
-    in the Java client; ``ottla.client.crc32_partitioner`` matches librdkafka's default."""
+    """A function that chooses each record's partition. By default, keys follow the
+    [topic's hash](contracts.md), which is murmur2 unless librdkafka wrote its first keys."""
 
     key_serializer: Serializer | None = None
-    """Converts keys to bytes. ``None``: bytes are sent as they are, text as UTF-8, and other keys
-    as JSON.
+    """Converts keys to bytes. ``None``: bytes are sent as they are. Other keys get the topic's
+    schema if it has one, and are otherwise sent as UTF-8 text or JSON.
     """
 
     value_serializer: Serializer | None = None
-    """Converts values to bytes. ``None``: bytes are sent as they are, text as UTF-8, and other
-    values as JSON.
+    """Converts values to bytes. ``None``: bytes are sent as they are. Other values get the topic's
+    schema if it has one, and are otherwise sent as UTF-8 text or JSON.
     """
 
     key_schema: SchemaFormat = None
-    """Encodes keys by a schema of the subject ``TOPIC-key``; see ``value_schema``."""
+    """Encodes keys by a schema of the subject ``TOPIC-key``; see ``value_schema``. If the topic's
+    keys have a schema already, they keep it."""
 
     value_schema: SchemaFormat = None
     """Encodes values by a [schema](schemas.md#python) of the subject ``TOPIC-value``. ``"avro"``,
     ``"json"`` or ``"protobuf"``: register the schema of each value's class. ``"latest"``: use the
-    subject's latest version, and register nothing.
+    subject's latest version, and register nothing. ``None``: the same, if the subject exists.
     """
 
     allow_auto_create_topics: bool = True

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from ottla.v1.backups_pb2_grpc import BackupsAsyncStub
     from ottla.v1.cluster_pb2_grpc import ClusterAsyncStub
     from ottla.v1.configs_pb2_grpc import ConfigsAsyncStub
+    from ottla.v1.contracts_pb2_grpc import ContractsAsyncStub
     from ottla.v1.erasures_pb2_grpc import ErasuresAsyncStub
     from ottla.v1.groups_pb2_grpc import GroupsAsyncStub
     from ottla.v1.keys_pb2_grpc import KeysAsyncStub
@@ -64,6 +65,7 @@ class BrokerConnection:
         self.keys = cast("KeysAsyncStub", _Stub(channel, "keys"))
         self.topics = cast("TopicsAsyncStub", _Stub(channel, "topics"))
         self.configs = cast("ConfigsAsyncStub", _Stub(channel, "configs"))
+        self.contracts = cast("ContractsAsyncStub", _Stub(channel, "contracts"))
         self.cluster = cast("ClusterAsyncStub", _Stub(channel, "cluster"))
         self.groups = cast("GroupsAsyncStub", _Stub(channel, "groups"))
         self.share_groups = cast("ShareGroupsAsyncStub", _Stub(channel, "share_groups"))

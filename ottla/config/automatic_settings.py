@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from ottla.config.topic_settings import QUOTED_KEYS
+from ottla.config.topic_settings import LEARNED_KEYS, QUOTED_KEYS
 from ottla.model.limits import REPLICAS_IN_SYNC_FOR_FAILOVER
 
 _AUTOMATIC: Final = {
@@ -16,4 +16,5 @@ _AUTOMATIC: Final = {
 
 def chosen_settings(configs: Mapping[str, str]) -> list[str]:
     """Return the keys of a topic's own settings that no automatically created topic has."""
-    return sorted(key for key, value in configs.items() if _AUTOMATIC.get(key) != value)
+    chosen = (key for key, value in configs.items() if _AUTOMATIC.get(key) != value)
+    return sorted(key for key in chosen if key not in LEARNED_KEYS)

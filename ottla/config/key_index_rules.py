@@ -15,11 +15,13 @@ from msgspec import Struct
 from ottla.config.setting_rules import is_compacted
 from ottla.config.topic_settings import (
     DEAD_LETTERS_ALLOWED,
+    KEY_HASH,
     KEY_INDEX,
     KEY_TTL,
     has_key_index,
     key_ttl_ms,
 )
+from ottla.model.contract import CRC32
 from ottla.model.errors import InvalidConfigError
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import INTERNAL_TOPICS
@@ -80,6 +82,11 @@ def check_key_index(name: str, configs: Mapping[str, str], *, before: ExistingTo
         raise InvalidConfigError(
             f"{KEY_INDEX.key} cannot be true for the internal topic {name!r}, which is not "
             "partitioned by key; remove the setting"
+        )
+    if configs.get(KEY_HASH.key) == CRC32:
+        raise InvalidConfigError(
+            f"topic {name!r} cannot have both {KEY_INDEX.key}=true and {KEY_HASH.key}={CRC32}, "
+            f"because an index finds keys by murmur2; remove {KEY_HASH.key}"
         )
     for key, reason in _UNSUPPORTED.items():
         if configs.get(key) == "true":

@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
-
-from ottla.client.admin.key_sample import has_schema
+from ottla.client.admin.contracts import contract_calls
+from ottla.client.schemas.topic_schemas import TopicSchemas
 from ottla.console.page import Page
 from ottla.model.errors import InvalidRequestError
 from ottla.schemas.codec.framing import Part, prefix_of
 
 
 async def encoded_for(page: Page, topic: str, part: Part, text: bytes | None) -> bytes | None:
-    """Return a key or a value as it is stored: unchanged, unless the topic has a subject for it."""
+    """Return a key or a value as it is stored: unchanged, unless the topic has a schema for it."""
     if text is None:
         return None
-    registry, subject = (await page.viewer()).registry, f"{topic}-{part}"
-    if not await has_schema(registry, topic, part, nullcontext(await page.admin())):
+    viewer, is_external = await page.viewer(), bool(await page.clients.other_registry_url())
+    calls = contract_calls(viewer.admin)
+    schemas = TopicSchemas(calls, lambda: viewer.registry, is_external=is_external)
+    if (schema := await schemas.implied(topic, part)) is None:
         return text
-    latest = await registry.version(subject)
-    schema = await registry.resolved(latest.id)
-    found = await page.clients.worker.encode(schema, text, is_key=part == "key")
+    found = await page.clients.worker.encode(schema.resolved, text, is_key=part == "key")
     if found.body is None:
         raise InvalidRequestError(
-            f"the {part} does not match version {latest.version} of subject {subject!r}: "
-            f"{found.problem}; correct it, or choose to send the text unchanged"
+            f"the {part} does not match {schema.title}: {found.problem}; correct it, or choose to "
+            "send the text unchanged"
         )
-    return prefix_of(latest.id) + found.body
+    return prefix_of(schema.id) + found.body

@@ -12,7 +12,6 @@ from ottla.client.admin.logs import Logs
 from ottla.client.schemas.decoder import Decoded
 from ottla.console.browsing import Question, Row, read_forwards
 from ottla.console.commands import consume_record
-from ottla.console.key_partition import partition_of
 from ottla.console.page import Page, number_in
 from ottla.console.records import matches_in
 from ottla.console.text import Shown, form_of, shown_as
@@ -140,7 +139,7 @@ async def _is_compacted(page: Page) -> bool:
 
 
 async def _destination(page: Page, row: Row, target: str, given: str) -> int | None:
-    """Return the partition given, or the record's own, or that of its key in another topic."""
+    """Return the partition given, or the record's own; in another topic, its hash chooses."""
     admin = await page.admin()
     (topic,) = await admin.describe_topics([target])
     if given.strip():
@@ -148,9 +147,7 @@ async def _destination(page: Page, row: Row, target: str, given: str) -> int | N
         if number >= count:
             raise InvalidRequestError(f"{target} has no partition {number}; use 0 to {count - 1}")
         return number
-    if target == row.topic_partition.topic:
-        return row.partition
-    return await partition_of(admin, target, row.record.key)
+    return row.partition if target == row.topic_partition.topic else None
 
 
 async def _record(page: Page) -> Row:

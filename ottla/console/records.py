@@ -13,7 +13,6 @@ from starlette.responses import Response
 from ottla.console.columns import ListedColumns
 from ottla.console.commands import selection_commands
 from ottla.console.encoding import encoded_for
-from ottla.console.key_partition import partition_of
 from ottla.console.key_search import KeySearch, search_index
 from ottla.console.markup import Matches, matches_of
 from ottla.console.page import Page, address, number_in
@@ -132,10 +131,8 @@ async def send_record(page: Page) -> Response:
         key = await encoded_for(page, topic, "key", key)
         value = await encoded_for(page, topic, "value", value)
     headers = _headers(form.get("headers", ""))
-    if given := form.get("partition", "").strip():
-        partition: int | None = number_in("partition", given)
-    else:
-        partition = await partition_of(await page.admin(), topic, key)
+    given = form.get("partition", "").strip()
+    partition = number_in("partition", given) if given else None
     async with page.clients.producer(page.user) as producer:
         written = await producer.send_and_wait(
             topic, value, key=key, headers=headers, partition=partition

@@ -137,6 +137,8 @@ class ConfigChanges(Struct, frozen=True, kw_only=True):
     changes: tuple[ConfigChange, ...]
     replaces: bool = False
     """What is not named goes back to its default, too."""
+    learned_from: TopicId | None = None
+    """Only add the settings that the topic lacks, and only if it has this id."""
 
 
 class AlterTopicConfigs(TypedRequest["tuple[TopicResult, ...]"], frozen=True, kw_only=True):

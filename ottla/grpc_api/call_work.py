@@ -39,6 +39,7 @@ _METHODS: Final = {
     Work.REQUEST: (
         "Cluster/GetMetadata",
         "Cluster/WatchMetadata",
+        "Contracts/GetContract",
         "Groups/FindCoordinator",
         "Groups/FetchOffsets",
         "Keys/ListKeys",

@@ -24,6 +24,7 @@ from ottla.grpc_api.calls import StreamCall
 from ottla.grpc_common.streams import next_request
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.runtime.scheduler import Work, give_way, start_scheduled
+from ottla.schemas.codec.framing import Part
 from ottla.v1 import pubsub_pb2, types_pb2
 
 if TYPE_CHECKING:
@@ -38,6 +39,13 @@ UNSENT_POSITIONS_MAX: Final = 20_000
 
 _POSITIONS_PER_STEP: Final = 500
 """Encoded between two looks at the time."""
+
+_JSON_PARTS: Final[dict[tuple[bool, bool], tuple[Part, ...]]] = {
+    (True, True): ("key", "value"),
+    (True, False): ("key",),
+    (False, True): ("value",),
+    (False, False): (),
+}
 
 
 async def publish(
@@ -108,6 +116,10 @@ def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
         request.timeout_ms,
         request.partition if request.HasField("partition") else None,
         request.partition_count,
+        _JSON_PARTS[
+            request.key_schema or not request.HasField("key_schema"),
+            request.schema or not request.HasField("schema"),
+        ],
     )
 
 

@@ -10,6 +10,7 @@ from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.grpc_api.calls import Calls
 from ottla.grpc_api.expected_topics import topic_id_in
 from ottla.grpc_api.guards import GuardedServices
+from ottla.grpc_common.contracts import contract_message
 from ottla.grpc_common.errors import to_message
 from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.administration import ArchiveStatus, SizeLimitStatus
@@ -47,6 +48,7 @@ async def add_topics(
             internal=result.internal,
             max_message_bytes=result.max_message_bytes,
             has_plain_keys=result.has_plain_keys,
+            contract=result.contract and contract_message(result.contract),
         )
         async for part in paced(result.partitions, work):
             topic.partitions.add(

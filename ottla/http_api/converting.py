@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ottla.cluster.api.contracts import ContractsService
 from ottla.cluster.api.publish import RecordToPublish
 from ottla.cluster.api.schemas import RegisteredSchema, SchemaService
 from ottla.cluster.api.subscribe import Delivery
@@ -34,6 +35,7 @@ from ottla.schemas.codec.conversion import TURN_BYTES, Converted
 from ottla.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, prefix_of
 from ottla.schemas.errors import SchemaLibraryMissingError
 from ottla.schemas.worker_process import WORKER_WAIT_MS
+from ottla.schemas.writer_schema import WriterSchema
 
 CONVERSIONS_MAX: Final = 4
 """Requests that are converted at a time. Their results are not yet counted as memory."""
@@ -62,6 +64,7 @@ type DecodedParts = dict[tuple[int, Part], Decoded]
 
 
 class _Target(NamedTuple):
+    topic: str
     part: Part
     subject: str
     version: int
@@ -72,7 +75,10 @@ class _Target(NamedTuple):
 class Converting:
     """One for a broker, on its event loop."""
 
-    def __init__(self, schemas: SchemaService, worker: SchemaWorker) -> None:
+    def __init__(
+        self, schemas: SchemaService, worker: SchemaWorker, contracts: ContractsService
+    ) -> None:
+        self._contracts = contracts
         self._schemas = schemas
         self._worker = worker
         self._turns = asyncio.Semaphore(CONVERSIONS_MAX)
@@ -85,30 +91,44 @@ class Converting:
         implied: Collection[Part],
     ) -> list[RecordToPublish]:
         """Return the records with the parts encoded that the query names, or that are implied."""
-        async with self._turn():
-            result = [record async for record in paced(records)]
-            parts = {*query.parts_with_schema, *implied}
-            if "key" in parts:
-                key = _Target("key", f"{topic}-key", LATEST, None, "key" in implied)
-                await self._encode(result, key)
-            if "value" in parts:
-                subject, version = query.subject or f"{topic}-value", query.schema_version or LATEST
-                value = _Target(
-                    "value", subject, version, query.message or None, "value" in implied
-                )
-                await self._encode(result, value)
-            return result
+        result = [record async for record in paced(records)]
+        parts = {*query.parts_with_schema, *implied}
+        if "key" in parts:
+            key = _Target(topic, "key", f"{topic}-key", LATEST, None, "key" in implied)
+            await self._encode(result, key)
+        if "value" in parts:
+            subject, version = query.subject or f"{topic}-value", query.schema_version or LATEST
+            message = query.message or None
+            value = _Target(topic, "value", subject, version, message, "value" in implied)
+            await self._encode(result, value)
+        return result
+
+    async def encode_implied(
+        self, topic: str, records: Iterable[RecordToPublish], parts: Collection[Part]
+    ) -> list[RecordToPublish]:
+        """Return the records with these parts encoded, unless they name a schema already."""
+        return await self.encode(topic, records, WriteQuery(), parts)
 
     async def _encode(self, records: list[RecordToPublish], target: _Target) -> None:
-        part, subject, version, message, is_implied = target
+        part, is_implied = target.part, target.is_implied
         indexes = [
             index
             async for index, one in paced(enumerate(records))
             if getattr(one, part) is not None
             and not (is_implied and frame_of(getattr(one, part), one.headers, part))
         ]
-        option = "schema" if part == "value" else "key_schema"
-        remedy = f"; correct it, or specify {option}=false to send it unchanged" * is_implied
+        if (indexes or not is_implied) and (schema := await self._schema_of(target)):
+            async with self._turn():
+                await self._encode_by(schema, records, indexes, target)
+
+    async def _schema_of(self, target: _Target) -> WriterSchema | None:
+        """Keys keep the form that the topic's keys have, which may be without a schema."""
+        topic, part, subject, version, _, is_implied = target
+        if part == "key":
+            contract = await self._contracts.contract(topic, part)
+            kept = await self._contracts.schema(topic, part, contract, is_compiled=False)
+            if kept is not None or is_implied:
+                return kept
         try:
             found = await self._schemas.version(subject, version)
         except RegistryError:
@@ -116,8 +136,20 @@ class Converting:
             raise InvalidRequestError(
                 f"subject {subject!r} has {wanted} to encode {part}s with; register it first"
             ) from None
-        schema = self._schemas.resolved(found.registered)
-        prefix = prefix_of(found.registered.schema_id)
+        resolved = self._schemas.resolved(found.registered)
+        return WriterSchema(found.registered.schema_id, subject, found.version, resolved)
+
+    async def _encode_by(
+        self,
+        found: WriterSchema,
+        records: list[RecordToPublish],
+        indexes: Sequence[int],
+        target: _Target,
+    ) -> None:
+        part, message, schema = target.part, target.message, found.resolved
+        option = "schema" if part == "value" else "key_schema"
+        remedy = f"; correct it, or specify {option}=false to send it unchanged" * target.is_implied
+        prefix = prefix_of(found.id)
         texts: list[bytes] = [getattr(records[index], part) for index in indexes]
         if (longest := max(map(len, texts), default=0)) > CONVERTED_BYTES_MAX:
             raise MessageTooLargeError(
@@ -133,8 +165,8 @@ class Converting:
                 index, done = indexes[done], done + 1
                 if one.body is None:
                     raise InvalidRequestError(
-                        f"record {index} has a {part} that does not match version {found.version} "
-                        f"of subject {subject!r}: {one.problem}{remedy}"
+                        f"record {index} has a {part} that does not match {found.title}: "
+                        f"{one.problem}{remedy}"
                     )
                 if (left_bytes := left_bytes - len(one.body)) < 0:
                     raise MessageTooLargeError(

@@ -13,6 +13,7 @@ from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX
 from ottla.cluster.api.subscribe import ACK_IDS_MAX, DELIVERY_RECORDS_MAX, POLL_WAIT_MAX_MS
+from ottla.model.contract import Contract
 
 BATCH_ITEMS_MAX: Final = 5 * PUBLISH_RECORDS_MAX
 """Records and headers in one JSON batch; decoding that many takes about 20 ms."""
@@ -41,11 +42,11 @@ def chosen_parts(*, has_key: bool, has_value: bool) -> list[Part]:
     return [part for part, is_chosen in parts.items() if is_chosen]
 
 
-HasSubject = Callable[[str], bool]
-"""Returns at once whether the broker knows a version of a subject."""
+ContractOf = Callable[[str], Contract]
+"""Returns at once what the broker knows of a topic's contract."""
 
 KeySchema = Annotated[
-    bool | UnsetType, described("Encode keys by the subject `TOPIC-key`; by default, if it exists.")
+    bool | UnsetType, described("Encode keys by the topic's key schema; by default, if it has one.")
 ]
 Timeout = Annotated[Int32, described("How long the broker retries; 0 means 30,000.")]
 Timestamp = Annotated[Int64 | UnsetType, described("Default: the broker's time.")]
@@ -89,12 +90,12 @@ class WriteQuery(Struct, kw_only=True, forbid_unknown_fields=True):
             has_key=self.key_schema is True, has_value=self.schema is True or is_named
         )
 
-    def implied_parts(self, topic: str, has_subject: HasSubject) -> list[Part]:
-        """Return what is encoded because its subject exists, unless it names a schema already."""
+    def implied_parts(self, contract: Contract) -> list[Part]:
+        """Return what is encoded because the topic has a schema, unless it names one already."""
         is_open = self.schema is UNSET and "value" not in self.parts_with_schema
         return chosen_parts(
-            has_key=self.key_schema is UNSET and has_subject(f"{topic}-key"),
-            has_value=is_open and has_subject(f"{topic}-value"),
+            has_key=self.key_schema is UNSET and bool(contract.key_schema_id),
+            has_value=is_open and bool(contract.value_schema_id),
         )
 
 

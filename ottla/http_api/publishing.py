@@ -15,7 +15,7 @@ from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
 from ottla.http_api.messages import (
-    HasSubject,
+    ContractOf,
     PublishedRecord,
     PublishQuery,
     PublishResponse,
@@ -45,14 +45,14 @@ class Publishing:
         *,
         access: Callable[[], AccessService],
         converting: Callable[[], Converting],
-        has_subject: HasSubject,
+        contract_of: ContractOf,
         body_bytes_max: int,
         memory: BrokerMemory,
     ) -> None:
         """The functions are called only for requests that have been admitted."""
         self._access = access
         self._converting = converting
-        self._has_subject = has_subject
+        self._contract_of = contract_of
         self._service = service
         self._body_bytes_max = body_bytes_max
         self._memory = memory
@@ -71,7 +71,7 @@ class Publishing:
             raise HttpRequestError(
                 415, f"only JSON can be encoded by a schema; specify {JSON} or {NDJSON}"
             )
-        implied = query.implied_parts(topic, self._has_subject)
+        implied = query.implied_parts(self._contract_of(topic))
         check = await value_check(
             request,
             self._service,
@@ -111,7 +111,7 @@ class Publishing:
     async def _encoded(
         self, topic: str, body: bytes, records: Iterable[RecordToPublish], query: PublishQuery
     ) -> Iterable[RecordToPublish]:
-        implied = query.implied_parts(topic, self._has_subject)
+        implied = query.implied_parts(self._contract_of(topic))
         if not query.parts_with_schema and not implied:
             return records
         # Publishing checks this too, but only after the work of encoding.

@@ -1,9 +1,17 @@
-"""The partition of a key, as the Java client chooses it. Clients and brokers share this rule."""
+"""The partition of a key, by each hash that a topic can have. Clients and brokers share this."""
 
 from __future__ import annotations
 
-from functools import lru_cache
+from collections.abc import Callable
+from functools import lru_cache, partial
 from struct import Struct
+from zlib import crc32
+
+from ottla.model.contract import CRC32, OTHER_HASH
+from ottla.model.errors import InvalidRecordError
+
+type Placement = Callable[[bytes, int], int]
+"""Returns the partition of a key, given the number of partitions."""
 
 KEYS_REMEMBERED = 16_384
 """Hashes kept: keys repeat, and a lookup costs a tenth of hashing 16 bytes in Python. At most
@@ -49,3 +57,23 @@ def partition_for_key(key: bytes, partition_count: int) -> int:
         return 0
     hashed = _murmur2_remembered(key) if len(key) <= KEY_BYTES_REMEMBERED_MAX else murmur2(key)
     return (hashed & 0x7FFFFFFF) % partition_count
+
+
+def crc32_partition(key: bytes, partition_count: int) -> int:
+    """Return the partition that librdkafka's default partitioner gives a key that is not empty."""
+    return crc32(key) % partition_count
+
+
+def placement_for(topic: str, key_hash: str | None) -> Placement:
+    """Return the placement for the hash of a contract; it may raise :exc:`InvalidRecordError`."""
+    if key_hash == OTHER_HASH:
+        return partial(_reject, topic)
+    return crc32_partition if key_hash == CRC32 else partition_for_key
+
+
+def _reject(topic: str, _key: bytes, _partition_count: int) -> int:
+    raise InvalidRecordError(
+        f"the keys in the compacted topic {topic} follow neither murmur2 nor crc32, so a record "
+        "might not replace or delete its key's earlier value; specify its partition or a "
+        "partitioner, or set the topic's key.hash"
+    )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import nullcontext, suppress
-from functools import partial
 from tempfile import SpooledTemporaryFile
 from typing import Any, Final, NamedTuple, Unpack
 
@@ -12,11 +11,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ottla.client import blocking
+from ottla.client.admin.session import AdminSession
+from ottla.client.contracts import ContractCalls
 from ottla.client.errors import RecordsFailedError
 from ottla.client.loop_thread import LoopThread
-from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.reading import registry_of
+from ottla.client.schemas.topic_schemas import TopicSchemas
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,
@@ -85,8 +86,8 @@ def write(
         key: the column of the keys; by default ``_key``, if there is one.
         timestamp: a column of times with a zone; by default, records get the current time. A
             record's timestamp is rounded down to milliseconds; the value keeps all digits.
-        schema: whether to encode by the latest schemas of the subjects ``TOPIC-value`` and
-            ``TOPIC-key``; by default, if they exist. Otherwise values are JSON.
+        schema: whether to encode by the topic's schemas, those of the subjects ``TOPIC-value`` and
+            ``TOPIC-key``; by default, if it has any. Otherwise values are JSON.
         message: the Protobuf message of the values; by default, the schema's first.
         nan_as_null: whether to write null for NaN and infinity, which JSON cannot represent.
         bootstrap_servers: ``host:port`` of the gRPC port of one or more brokers.
@@ -150,18 +151,22 @@ def _encoders(
     settings: ProducerSettings, topic: str, message: str | None, *, is_required: bool
 ) -> _Encoders:
     async def load() -> _Encoders:
-        registry = registry_of(settings)
-        encoder = partial(json_encoder, registry)
-        keys = values = None
-        with suppress(*[] if is_required else [SchemaNotFoundError, NoSchemaRegistryError]):
-            values = await encoder("value", f"{topic}-value", message=message)
-        with suppress(SchemaNotFoundError, NoSchemaRegistryError):
-            keys = await encoder("key", f"{topic}-key")
+        session = await AdminSession.start(settings)
+        try:
+            calls = ContractCalls(session.connections, session.metadata, settings)
+            registry, is_external = registry_of(settings), settings.schema_registry is not None
+            schemas = TopicSchemas(calls, lambda: registry, is_external=is_external)
+            of_values = await (schemas.required if is_required else schemas.implied)(topic, "value")
+            of_keys = await schemas.implied(topic, "key")
+        finally:
+            await session.stop()
+        keys = await json_encoder(of_keys, "key") if of_keys else None
+        values = await json_encoder(of_values, "value", message) if of_values else None
         if values is None or values.codec.type is not SchemaType.JSON:
             return _Encoders(keys, values)
         from ottla.tables.json_schemas import DescribedJson  # noqa: PLC0415 -- large, and rare
 
-        fields = DescribedJson([await registry.resolved(values.registered.id)], is_typed=True).kind
+        fields = DescribedJson([values.schema.resolved], is_typed=True).kind
         return _Encoders(keys, values, {each.name for each in fields if each.type == pa.int64()})
 
     thread = LoopThread.acquire()

@@ -289,14 +289,16 @@ class ControllerRequest(_message.Message):
             value: str
             def __init__(self, key: _Optional[str] = ..., operation: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
         class Resource(_message.Message):
-            __slots__ = ("name", "changes", "replaces")
+            __slots__ = ("name", "changes", "replaces", "learned_from")
             NAME_FIELD_NUMBER: _ClassVar[int]
             CHANGES_FIELD_NUMBER: _ClassVar[int]
             REPLACES_FIELD_NUMBER: _ClassVar[int]
+            LEARNED_FROM_FIELD_NUMBER: _ClassVar[int]
             name: str
             changes: _containers.RepeatedCompositeFieldContainer[ControllerRequest.AlterConfigs.Change]
             replaces: bool
-            def __init__(self, name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[ControllerRequest.AlterConfigs.Change, _Mapping]]] = ..., replaces: _Optional[bool] = ...) -> None: ...
+            learned_from: bytes
+            def __init__(self, name: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[ControllerRequest.AlterConfigs.Change, _Mapping]]] = ..., replaces: _Optional[bool] = ..., learned_from: _Optional[bytes] = ...) -> None: ...
         RESOURCES_FIELD_NUMBER: _ClassVar[int]
         VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
         resources: _containers.RepeatedCompositeFieldContainer[ControllerRequest.AlterConfigs.Resource]

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/pubsub.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\xba\x01\n\x0ePublishRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12!\n\x07records\x18\x02 \x03(\x0b\x32\x10.ottla.v1.Record\x12\x11\n\tpublisher\x18\x03 \x01(\t\x12\x10\n\x08sequence\x18\x04 \x01(\x03\x12\x12\n\ntimeout_ms\x18\x05 \x01(\x05\x12\x16\n\tpartition\x18\x06 \x01(\x05H\x00\x88\x01\x01\x12\x17\n\x0fpartition_count\x18\x07 \x01(\x05\x42\x0c\n\n_partition\"{\n\x0fPublishResponse\x12*\n\x07records\x18\x01 \x03(\x0b\x32\x19.ottla.v1.PublishedRecord\x12\x10\n\x08sequence\x18\x02 \x01(\x03\x12\x17\n\x0fpartition_count\x18\x03 \x01(\x05\x12\x11\n\tduplicate\x18\x04 \x01(\x08\"W\n\x0fPublishedRecord\x12\x16\n\tpartition\x18\x01 \x01(\x05H\x00\x88\x01\x01\x12\x13\n\x06offset\x18\x02 \x01(\x03H\x01\x88\x01\x01\x42\x0c\n\n_partitionB\t\n\x07_offset\"\x81\x03\n\x10SubscribeRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x05queue\x18\x03 \x01(\x08\x12\x12\n\x08\x65\x61rliest\x18\x04 \x01(\x08H\x00\x12\x10\n\x06latest\x18\x05 \x01(\x08H\x00\x12\x16\n\x0ctimestamp_ms\x18\x06 \x01(\x03H\x00\x12-\n\x07offsets\x18\x07 \x01(\x0b\x32\x1a.ottla.v1.PartitionOffsetsH\x00\x12\x10\n\x08position\x18\x08 \x01(\t\x12\x18\n\x10read_uncommitted\x18\t \x01(\x08\x12\x1a\n\x12max_unacknowledged\x18\n \x01(\x05\x12\x16\n\x0e\x61\x63k_timeout_ms\x18\x0b \x01(\x05\x12\x0b\n\x03\x61\x63k\x18\x0c \x03(\t\x12\r\n\x05retry\x18\r \x03(\t\x12\x0e\n\x06reject\x18\x0e \x03(\t\x12\x1b\n\x0eretry_after_ms\x18\x0f \x01(\x03H\x01\x88\x01\x01\x12\x0e\n\x06reason\x18\x10 \x01(\tB\x07\n\x05startB\x11\n\x0f_retry_after_ms\"\x89\x01\n\x10PartitionOffsets\x12\x41\n\x0c\x62y_partition\x18\x01 \x03(\x0b\x32+.ottla.v1.PartitionOffsets.ByPartitionEntry\x1a\x32\n\x10\x42yPartitionEntry\x12\x0b\n\x03key\x18\x01 \x01(\x05\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\"y\n\x11SubscribeResponse\x12)\n\x07records\x18\x01 \x03(\x0b\x32\x18.ottla.v1.ReceivedRecord\x12\x10\n\x08position\x18\x02 \x01(\t\x12\x0e\n\x06\x61\x63k_id\x18\x03 \x01(\t\x12\x17\n\x0f\x65xpired_ack_ids\x18\x04 \x03(\t\"\xef\x01\n\x0eReceivedRecord\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12!\n\x07headers\x18\x03 \x03(\x0b\x32\x10.ottla.v1.Header\x12\x14\n\x0ctimestamp_ms\x18\x04 \x01(\x03\x12\x13\n\x06offset\x18\x05 \x01(\x03H\x02\x88\x01\x01\x12\x16\n\tpartition\x18\x06 \x01(\x05H\x03\x88\x01\x01\x12\x0e\n\x06\x61\x63k_id\x18\x07 \x01(\t\x12\x16\n\x0e\x64\x65livery_count\x18\x08 \x01(\x05\x42\x06\n\x04_keyB\x08\n\x06_valueB\t\n\x07_offsetB\x0c\n\n_partition2\xdc\x01\n\x06PubSub\x12>\n\x07Publish\x12\x18.ottla.v1.PublishRequest\x1a\x19.ottla.v1.PublishResponse\x12H\n\rPublishStream\x12\x18.ottla.v1.PublishRequest\x1a\x19.ottla.v1.PublishResponse(\x01\x30\x01\x12H\n\tSubscribe\x12\x1a.ottla.v1.SubscribeRequest\x1a\x1b.ottla.v1.SubscribeResponse(\x01\x30\x01\x42\x36\n\x08ottla.v1B\x0bPubsubProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/pubsub.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\x82\x02\n\x0ePublishRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12!\n\x07records\x18\x02 \x03(\x0b\x32\x10.ottla.v1.Record\x12\x11\n\tpublisher\x18\x03 \x01(\t\x12\x10\n\x08sequence\x18\x04 \x01(\x03\x12\x12\n\ntimeout_ms\x18\x05 \x01(\x05\x12\x16\n\tpartition\x18\x06 \x01(\x05H\x00\x88\x01\x01\x12\x17\n\x0fpartition_count\x18\x07 \x01(\x05\x12\x13\n\x06schema\x18\x08 \x01(\x08H\x01\x88\x01\x01\x12\x17\n\nkey_schema\x18\t \x01(\x08H\x02\x88\x01\x01\x42\x0c\n\n_partitionB\t\n\x07_schemaB\r\n\x0b_key_schema\"{\n\x0fPublishResponse\x12*\n\x07records\x18\x01 \x03(\x0b\x32\x19.ottla.v1.PublishedRecord\x12\x10\n\x08sequence\x18\x02 \x01(\x03\x12\x17\n\x0fpartition_count\x18\x03 \x01(\x05\x12\x11\n\tduplicate\x18\x04 \x01(\x08\"W\n\x0fPublishedRecord\x12\x16\n\tpartition\x18\x01 \x01(\x05H\x00\x88\x01\x01\x12\x13\n\x06offset\x18\x02 \x01(\x03H\x01\x88\x01\x01\x42\x0c\n\n_partitionB\t\n\x07_offset\"\x81\x03\n\x10SubscribeRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\x12\r\n\x05queue\x18\x03 \x01(\x08\x12\x12\n\x08\x65\x61rliest\x18\x04 \x01(\x08H\x00\x12\x10\n\x06latest\x18\x05 \x01(\x08H\x00\x12\x16\n\x0ctimestamp_ms\x18\x06 \x01(\x03H\x00\x12-\n\x07offsets\x18\x07 \x01(\x0b\x32\x1a.ottla.v1.PartitionOffsetsH\x00\x12\x10\n\x08position\x18\x08 \x01(\t\x12\x18\n\x10read_uncommitted\x18\t \x01(\x08\x12\x1a\n\x12max_unacknowledged\x18\n \x01(\x05\x12\x16\n\x0e\x61\x63k_timeout_ms\x18\x0b \x01(\x05\x12\x0b\n\x03\x61\x63k\x18\x0c \x03(\t\x12\r\n\x05retry\x18\r \x03(\t\x12\x0e\n\x06reject\x18\x0e \x03(\t\x12\x1b\n\x0eretry_after_ms\x18\x0f \x01(\x03H\x01\x88\x01\x01\x12\x0e\n\x06reason\x18\x10 \x01(\tB\x07\n\x05startB\x11\n\x0f_retry_after_ms\"\x89\x01\n\x10PartitionOffsets\x12\x41\n\x0c\x62y_partition\x18\x01 \x03(\x0b\x32+.ottla.v1.PartitionOffsets.ByPartitionEntry\x1a\x32\n\x10\x42yPartitionEntry\x12\x0b\n\x03key\x18\x01 \x01(\x05\x12\r\n\x05value\x18\x02 \x01(\x03:\x02\x38\x01\"y\n\x11SubscribeResponse\x12)\n\x07records\x18\x01 \x03(\x0b\x32\x18.ottla.v1.ReceivedRecord\x12\x10\n\x08position\x18\x02 \x01(\t\x12\x0e\n\x06\x61\x63k_id\x18\x03 \x01(\t\x12\x17\n\x0f\x65xpired_ack_ids\x18\x04 \x03(\t\"\xef\x01\n\x0eReceivedRecord\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12!\n\x07headers\x18\x03 \x03(\x0b\x32\x10.ottla.v1.Header\x12\x14\n\x0ctimestamp_ms\x18\x04 \x01(\x03\x12\x13\n\x06offset\x18\x05 \x01(\x03H\x02\x88\x01\x01\x12\x16\n\tpartition\x18\x06 \x01(\x05H\x03\x88\x01\x01\x12\x0e\n\x06\x61\x63k_id\x18\x07 \x01(\t\x12\x16\n\x0e\x64\x65livery_count\x18\x08 \x01(\x05\x42\x06\n\x04_keyB\x08\n\x06_valueB\t\n\x07_offsetB\x0c\n\n_partition2\xdc\x01\n\x06PubSub\x12>\n\x07Publish\x12\x18.ottla.v1.PublishRequest\x1a\x19.ottla.v1.PublishResponse\x12H\n\rPublishStream\x12\x18.ottla.v1.PublishRequest\x1a\x19.ottla.v1.PublishResponse(\x01\x30\x01\x12H\n\tSubscribe\x12\x1a.ottla.v1.SubscribeRequest\x1a\x1b.ottla.v1.SubscribeResponse(\x01\x30\x01\x42\x36\n\x08ottla.v1B\x0bPubsubProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -27,21 +27,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._loaded_options = None
   _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._serialized_options = b'8\001'
   _globals['_PUBLISHREQUEST']._serialized_start=58
-  _globals['_PUBLISHREQUEST']._serialized_end=244
-  _globals['_PUBLISHRESPONSE']._serialized_start=246
-  _globals['_PUBLISHRESPONSE']._serialized_end=369
-  _globals['_PUBLISHEDRECORD']._serialized_start=371
-  _globals['_PUBLISHEDRECORD']._serialized_end=458
-  _globals['_SUBSCRIBEREQUEST']._serialized_start=461
-  _globals['_SUBSCRIBEREQUEST']._serialized_end=846
-  _globals['_PARTITIONOFFSETS']._serialized_start=849
-  _globals['_PARTITIONOFFSETS']._serialized_end=986
-  _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._serialized_start=936
-  _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._serialized_end=986
-  _globals['_SUBSCRIBERESPONSE']._serialized_start=988
-  _globals['_SUBSCRIBERESPONSE']._serialized_end=1109
-  _globals['_RECEIVEDRECORD']._serialized_start=1112
-  _globals['_RECEIVEDRECORD']._serialized_end=1351
-  _globals['_PUBSUB']._serialized_start=1354
-  _globals['_PUBSUB']._serialized_end=1574
+  _globals['_PUBLISHREQUEST']._serialized_end=316
+  _globals['_PUBLISHRESPONSE']._serialized_start=318
+  _globals['_PUBLISHRESPONSE']._serialized_end=441
+  _globals['_PUBLISHEDRECORD']._serialized_start=443
+  _globals['_PUBLISHEDRECORD']._serialized_end=530
+  _globals['_SUBSCRIBEREQUEST']._serialized_start=533
+  _globals['_SUBSCRIBEREQUEST']._serialized_end=918
+  _globals['_PARTITIONOFFSETS']._serialized_start=921
+  _globals['_PARTITIONOFFSETS']._serialized_end=1058
+  _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._serialized_start=1008
+  _globals['_PARTITIONOFFSETS_BYPARTITIONENTRY']._serialized_end=1058
+  _globals['_SUBSCRIBERESPONSE']._serialized_start=1060
+  _globals['_SUBSCRIBERESPONSE']._serialized_end=1181
+  _globals['_RECEIVEDRECORD']._serialized_start=1184
+  _globals['_RECEIVEDRECORD']._serialized_end=1423
+  _globals['_PUBSUB']._serialized_start=1426
+  _globals['_PUBSUB']._serialized_end=1646
 # @@protoc_insertion_point(module_scope)

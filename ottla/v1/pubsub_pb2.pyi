@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PublishRequest(_message.Message):
-    __slots__ = ("topic", "records", "publisher", "sequence", "timeout_ms", "partition", "partition_count")
+    __slots__ = ("topic", "records", "publisher", "sequence", "timeout_ms", "partition", "partition_count", "schema", "key_schema")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     PUBLISHER_FIELD_NUMBER: _ClassVar[int]
@@ -16,6 +16,8 @@ class PublishRequest(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     PARTITION_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    KEY_SCHEMA_FIELD_NUMBER: _ClassVar[int]
     topic: str
     records: _containers.RepeatedCompositeFieldContainer[_types_pb2.Record]
     publisher: str
@@ -23,7 +25,9 @@ class PublishRequest(_message.Message):
     timeout_ms: int
     partition: int
     partition_count: int
-    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[_types_pb2.Record, _Mapping]]] = ..., publisher: _Optional[str] = ..., sequence: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., partition: _Optional[int] = ..., partition_count: _Optional[int] = ...) -> None: ...
+    schema: bool
+    key_schema: bool
+    def __init__(self, topic: _Optional[str] = ..., records: _Optional[_Iterable[_Union[_types_pb2.Record, _Mapping]]] = ..., publisher: _Optional[str] = ..., sequence: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., partition: _Optional[int] = ..., partition_count: _Optional[int] = ..., schema: _Optional[bool] = ..., key_schema: _Optional[bool] = ...) -> None: ...
 
 class PublishResponse(_message.Message):
     __slots__ = ("records", "sequence", "partition_count", "duplicate")

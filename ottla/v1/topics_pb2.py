@@ -13,10 +13,11 @@ from google.protobuf.internal import builder as _builder
 _sym_db = _symbol_database.Default()
 
 
+from ottla.v1 import contracts_pb2 as ottla_dot_v1_dot_contracts__pb2
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/topics.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\xaa\x01\n\x08NewTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x03 \x01(\x05\x12\x30\n\x07\x63onfigs\x18\x04 \x03(\x0b\x32\x1f.ottla.v1.NewTopic.ConfigsEntry\x1a.\n\x0c\x43onfigsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"d\n\x13\x43reateTopicsRequest\x12\"\n\x06topics\x18\x01 \x03(\x0b\x32\x12.ottla.v1.NewTopic\x12\x15\n\rvalidate_only\x18\x02 \x01(\x08\x12\x12\n\ntimeout_ms\x18\x03 \x01(\x05\"\xc5\x01\n\x14\x43reateTopicsResponse\x12\x34\n\x06topics\x18\x01 \x03(\x0b\x32$.ottla.v1.CreateTopicsResponse.Topic\x1aw\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\"\x95\x01\n\x13\x44\x65leteTopicsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12>\n\ttopic_ids\x18\x02 \x03(\x0b\x32+.ottla.v1.DeleteTopicsRequest.TopicIdsEntry\x1a/\n\rTopicIdsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"\x83\x01\n\x14\x44\x65leteTopicsResponse\x12\x34\n\x06topics\x18\x01 \x03(\x0b\x32$.ottla.v1.DeleteTopicsResponse.Topic\x1a\x35\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\"\x94\x01\n\x17\x43reatePartitionsRequest\x12\x37\n\x06topics\x18\x01 \x03(\x0b\x32\'.ottla.v1.CreatePartitionsRequest.Topic\x12\x15\n\rvalidate_only\x18\x02 \x01(\x08\x1a)\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\x05\"\x8b\x01\n\x18\x43reatePartitionsResponse\x12\x38\n\x06topics\x18\x01 \x03(\x0b\x32(.ottla.v1.CreatePartitionsResponse.Topic\x1a\x35\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\"@\n\x15\x44\x65scribeTopicsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x18\n\x10include_internal\x18\x02 \x01(\x08\"\x93\x02\n\x16\x44\x65scribeTopicsResponse\x12\x36\n\x06topics\x18\x01 \x03(\x0b\x32&.ottla.v1.DescribeTopicsResponse.Topic\x1a\xc0\x01\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x10\n\x08internal\x18\x04 \x01(\x08\x12\x32\n\npartitions\x18\x05 \x03(\x0b\x32\x1e.ottla.v1.PartitionDescription\x12\x19\n\x11max_message_bytes\x18\x06 \x01(\x05\x12\x16\n\x0ehas_plain_keys\x18\x07 \x01(\x08\"\xb0\x03\n\x14PartitionDescription\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06leader\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x10\n\x08replicas\x18\x04 \x03(\x05\x12\x18\n\x10in_sync_replicas\x18\x05 \x03(\x05\x12 \n\x18\x65ligible_leader_replicas\x18\x06 \x03(\x05\x12\x18\n\x10log_start_offset\x18\x07 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x08 \x01(\x03\x12\x12\n\nsize_bytes\x18\t \x01(\x03\x12\x17\n\x0f\x61\x64\x64ing_replicas\x18\n \x03(\x05\x12\x19\n\x11removing_replicas\x18\x0b \x03(\x05\x12\x16\n\x0eoffline_reason\x18\x0c \x01(\t\x12(\n\x07\x61rchive\x18\r \x01(\x0b\x32\x17.ottla.v1.ArchiveStatus\x12-\n\nsize_limit\x18\x0e \x01(\x0b\x32\x19.ottla.v1.SizeLimitStatus\x12&\n\x06mirror\x18\x0f \x01(\x0b\x32\x16.ottla.v1.MirrorStatus\"\x89\x01\n\x0cMirrorStatus\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x19\n\x11source_end_offset\x18\x02 \x01(\x03\x12\x13\n\x0blag_offsets\x18\x03 \x01(\x03\x12\x11\n\tbehind_ms\x18\x04 \x01(\x03\x12\x15\n\rreport_age_ms\x18\x05 \x01(\x03\x12\x0f\n\x07problem\x18\x06 \x01(\t\"U\n\x0fSizeLimitStatus\x12\x12\n\nused_bytes\x18\x01 \x01(\x03\x12\x13\n\x0bshare_bytes\x18\x02 \x01(\x03\x12\x19\n\x11topic_limit_bytes\x18\x03 \x01(\x03\"\xe0\x01\n\rArchiveStatus\x12\x16\n\x0e\x61rchived_bytes\x18\x01 \x01(\x03\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x12\x1a\n\x12local_start_offset\x18\x03 \x01(\x03\x12\x15\n\rwaiting_bytes\x18\x04 \x01(\x03\x12\x12\n\nwaiting_ms\x18\x05 \x01(\x03\x12\x14\n\x0cupload_error\x18\x06 \x01(\t\x12\x16\n\x0e\x64\x65letion_error\x18\x07 \x01(\t\x12\x1a\n\x12unreadable_objects\x18\x08 \x01(\x05\x12\x12\n\nread_error\x18\t \x01(\t2\xd6\x02\n\x06Topics\x12M\n\x0c\x43reateTopics\x12\x1d.ottla.v1.CreateTopicsRequest\x1a\x1e.ottla.v1.CreateTopicsResponse\x12M\n\x0c\x44\x65leteTopics\x12\x1d.ottla.v1.DeleteTopicsRequest\x1a\x1e.ottla.v1.DeleteTopicsResponse\x12Y\n\x10\x43reatePartitions\x12!.ottla.v1.CreatePartitionsRequest\x1a\".ottla.v1.CreatePartitionsResponse\x12S\n\x0e\x44\x65scribeTopics\x12\x1f.ottla.v1.DescribeTopicsRequest\x1a .ottla.v1.DescribeTopicsResponseB6\n\x08ottla.v1B\x0bTopicsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15ottla/v1/topics.proto\x12\x08ottla.v1\x1a\x18ottla/v1/contracts.proto\x1a\x14ottla/v1/types.proto\"\xaa\x01\n\x08NewTopic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x03 \x01(\x05\x12\x30\n\x07\x63onfigs\x18\x04 \x03(\x0b\x32\x1f.ottla.v1.NewTopic.ConfigsEntry\x1a.\n\x0c\x43onfigsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"d\n\x13\x43reateTopicsRequest\x12\"\n\x06topics\x18\x01 \x03(\x0b\x32\x12.ottla.v1.NewTopic\x12\x15\n\rvalidate_only\x18\x02 \x01(\x08\x12\x12\n\ntimeout_ms\x18\x03 \x01(\x05\"\xc5\x01\n\x14\x43reateTopicsResponse\x12\x34\n\x06topics\x18\x01 \x03(\x0b\x32$.ottla.v1.CreateTopicsResponse.Topic\x1aw\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x12\n\npartitions\x18\x04 \x01(\x05\x12\x1a\n\x12replication_factor\x18\x05 \x01(\x05\"\x95\x01\n\x13\x44\x65leteTopicsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12>\n\ttopic_ids\x18\x02 \x03(\x0b\x32+.ottla.v1.DeleteTopicsRequest.TopicIdsEntry\x1a/\n\rTopicIdsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\"\x83\x01\n\x14\x44\x65leteTopicsResponse\x12\x34\n\x06topics\x18\x01 \x03(\x0b\x32$.ottla.v1.DeleteTopicsResponse.Topic\x1a\x35\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\"\x94\x01\n\x17\x43reatePartitionsRequest\x12\x37\n\x06topics\x18\x01 \x03(\x0b\x32\'.ottla.v1.CreatePartitionsRequest.Topic\x12\x15\n\rvalidate_only\x18\x02 \x01(\x08\x1a)\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\npartitions\x18\x02 \x01(\x05\"\x8b\x01\n\x18\x43reatePartitionsResponse\x12\x38\n\x06topics\x18\x01 \x03(\x0b\x32(.ottla.v1.CreatePartitionsResponse.Topic\x1a\x35\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\"@\n\x15\x44\x65scribeTopicsRequest\x12\r\n\x05names\x18\x01 \x03(\t\x12\x18\n\x10include_internal\x18\x02 \x01(\x08\"\xb9\x02\n\x16\x44\x65scribeTopicsResponse\x12\x36\n\x06topics\x18\x01 \x03(\x0b\x32&.ottla.v1.DescribeTopicsResponse.Topic\x1a\xe6\x01\n\x05Topic\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x1e\n\x05\x65rror\x18\x02 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x10\n\x08topic_id\x18\x03 \x01(\x0c\x12\x10\n\x08internal\x18\x04 \x01(\x08\x12\x32\n\npartitions\x18\x05 \x03(\x0b\x32\x1e.ottla.v1.PartitionDescription\x12\x19\n\x11max_message_bytes\x18\x06 \x01(\x05\x12\x16\n\x0ehas_plain_keys\x18\x07 \x01(\x08\x12$\n\x08\x63ontract\x18\x08 \x01(\x0b\x32\x12.ottla.v1.Contract\"\xb0\x03\n\x14PartitionDescription\x12\x11\n\tpartition\x18\x01 \x01(\x05\x12\x0e\n\x06leader\x18\x02 \x01(\x05\x12\x14\n\x0cleader_epoch\x18\x03 \x01(\x05\x12\x10\n\x08replicas\x18\x04 \x03(\x05\x12\x18\n\x10in_sync_replicas\x18\x05 \x03(\x05\x12 \n\x18\x65ligible_leader_replicas\x18\x06 \x03(\x05\x12\x18\n\x10log_start_offset\x18\x07 \x01(\x03\x12\x16\n\x0ehigh_watermark\x18\x08 \x01(\x03\x12\x12\n\nsize_bytes\x18\t \x01(\x03\x12\x17\n\x0f\x61\x64\x64ing_replicas\x18\n \x03(\x05\x12\x19\n\x11removing_replicas\x18\x0b \x03(\x05\x12\x16\n\x0eoffline_reason\x18\x0c \x01(\t\x12(\n\x07\x61rchive\x18\r \x01(\x0b\x32\x17.ottla.v1.ArchiveStatus\x12-\n\nsize_limit\x18\x0e \x01(\x0b\x32\x19.ottla.v1.SizeLimitStatus\x12&\n\x06mirror\x18\x0f \x01(\x0b\x32\x16.ottla.v1.MirrorStatus\"\x89\x01\n\x0cMirrorStatus\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x19\n\x11source_end_offset\x18\x02 \x01(\x03\x12\x13\n\x0blag_offsets\x18\x03 \x01(\x03\x12\x11\n\tbehind_ms\x18\x04 \x01(\x03\x12\x15\n\rreport_age_ms\x18\x05 \x01(\x03\x12\x0f\n\x07problem\x18\x06 \x01(\t\"U\n\x0fSizeLimitStatus\x12\x12\n\nused_bytes\x18\x01 \x01(\x03\x12\x13\n\x0bshare_bytes\x18\x02 \x01(\x03\x12\x19\n\x11topic_limit_bytes\x18\x03 \x01(\x03\"\xe0\x01\n\rArchiveStatus\x12\x16\n\x0e\x61rchived_bytes\x18\x01 \x01(\x03\x12\x12\n\nend_offset\x18\x02 \x01(\x03\x12\x1a\n\x12local_start_offset\x18\x03 \x01(\x03\x12\x15\n\rwaiting_bytes\x18\x04 \x01(\x03\x12\x12\n\nwaiting_ms\x18\x05 \x01(\x03\x12\x14\n\x0cupload_error\x18\x06 \x01(\t\x12\x16\n\x0e\x64\x65letion_error\x18\x07 \x01(\t\x12\x1a\n\x12unreadable_objects\x18\x08 \x01(\x05\x12\x12\n\nread_error\x18\t \x01(\t2\xd6\x02\n\x06Topics\x12M\n\x0c\x43reateTopics\x12\x1d.ottla.v1.CreateTopicsRequest\x1a\x1e.ottla.v1.CreateTopicsResponse\x12M\n\x0c\x44\x65leteTopics\x12\x1d.ottla.v1.DeleteTopicsRequest\x1a\x1e.ottla.v1.DeleteTopicsResponse\x12Y\n\x10\x43reatePartitions\x12!.ottla.v1.CreatePartitionsRequest\x1a\".ottla.v1.CreatePartitionsResponse\x12S\n\x0e\x44\x65scribeTopics\x12\x1f.ottla.v1.DescribeTopicsRequest\x1a .ottla.v1.DescribeTopicsResponseB6\n\x08ottla.v1B\x0bTopicsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -28,46 +29,46 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_NEWTOPIC_CONFIGSENTRY']._serialized_options = b'8\001'
   _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._loaded_options = None
   _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._serialized_options = b'8\001'
-  _globals['_NEWTOPIC']._serialized_start=58
-  _globals['_NEWTOPIC']._serialized_end=228
-  _globals['_NEWTOPIC_CONFIGSENTRY']._serialized_start=182
-  _globals['_NEWTOPIC_CONFIGSENTRY']._serialized_end=228
-  _globals['_CREATETOPICSREQUEST']._serialized_start=230
-  _globals['_CREATETOPICSREQUEST']._serialized_end=330
-  _globals['_CREATETOPICSRESPONSE']._serialized_start=333
-  _globals['_CREATETOPICSRESPONSE']._serialized_end=530
-  _globals['_CREATETOPICSRESPONSE_TOPIC']._serialized_start=411
-  _globals['_CREATETOPICSRESPONSE_TOPIC']._serialized_end=530
-  _globals['_DELETETOPICSREQUEST']._serialized_start=533
-  _globals['_DELETETOPICSREQUEST']._serialized_end=682
-  _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._serialized_start=635
-  _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._serialized_end=682
-  _globals['_DELETETOPICSRESPONSE']._serialized_start=685
-  _globals['_DELETETOPICSRESPONSE']._serialized_end=816
-  _globals['_DELETETOPICSRESPONSE_TOPIC']._serialized_start=411
-  _globals['_DELETETOPICSRESPONSE_TOPIC']._serialized_end=464
-  _globals['_CREATEPARTITIONSREQUEST']._serialized_start=819
-  _globals['_CREATEPARTITIONSREQUEST']._serialized_end=967
-  _globals['_CREATEPARTITIONSREQUEST_TOPIC']._serialized_start=926
-  _globals['_CREATEPARTITIONSREQUEST_TOPIC']._serialized_end=967
-  _globals['_CREATEPARTITIONSRESPONSE']._serialized_start=970
-  _globals['_CREATEPARTITIONSRESPONSE']._serialized_end=1109
-  _globals['_CREATEPARTITIONSRESPONSE_TOPIC']._serialized_start=411
-  _globals['_CREATEPARTITIONSRESPONSE_TOPIC']._serialized_end=464
-  _globals['_DESCRIBETOPICSREQUEST']._serialized_start=1111
-  _globals['_DESCRIBETOPICSREQUEST']._serialized_end=1175
-  _globals['_DESCRIBETOPICSRESPONSE']._serialized_start=1178
-  _globals['_DESCRIBETOPICSRESPONSE']._serialized_end=1453
-  _globals['_DESCRIBETOPICSRESPONSE_TOPIC']._serialized_start=1261
-  _globals['_DESCRIBETOPICSRESPONSE_TOPIC']._serialized_end=1453
-  _globals['_PARTITIONDESCRIPTION']._serialized_start=1456
-  _globals['_PARTITIONDESCRIPTION']._serialized_end=1888
-  _globals['_MIRRORSTATUS']._serialized_start=1891
-  _globals['_MIRRORSTATUS']._serialized_end=2028
-  _globals['_SIZELIMITSTATUS']._serialized_start=2030
-  _globals['_SIZELIMITSTATUS']._serialized_end=2115
-  _globals['_ARCHIVESTATUS']._serialized_start=2118
-  _globals['_ARCHIVESTATUS']._serialized_end=2342
-  _globals['_TOPICS']._serialized_start=2345
-  _globals['_TOPICS']._serialized_end=2687
+  _globals['_NEWTOPIC']._serialized_start=84
+  _globals['_NEWTOPIC']._serialized_end=254
+  _globals['_NEWTOPIC_CONFIGSENTRY']._serialized_start=208
+  _globals['_NEWTOPIC_CONFIGSENTRY']._serialized_end=254
+  _globals['_CREATETOPICSREQUEST']._serialized_start=256
+  _globals['_CREATETOPICSREQUEST']._serialized_end=356
+  _globals['_CREATETOPICSRESPONSE']._serialized_start=359
+  _globals['_CREATETOPICSRESPONSE']._serialized_end=556
+  _globals['_CREATETOPICSRESPONSE_TOPIC']._serialized_start=437
+  _globals['_CREATETOPICSRESPONSE_TOPIC']._serialized_end=556
+  _globals['_DELETETOPICSREQUEST']._serialized_start=559
+  _globals['_DELETETOPICSREQUEST']._serialized_end=708
+  _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._serialized_start=661
+  _globals['_DELETETOPICSREQUEST_TOPICIDSENTRY']._serialized_end=708
+  _globals['_DELETETOPICSRESPONSE']._serialized_start=711
+  _globals['_DELETETOPICSRESPONSE']._serialized_end=842
+  _globals['_DELETETOPICSRESPONSE_TOPIC']._serialized_start=437
+  _globals['_DELETETOPICSRESPONSE_TOPIC']._serialized_end=490
+  _globals['_CREATEPARTITIONSREQUEST']._serialized_start=845
+  _globals['_CREATEPARTITIONSREQUEST']._serialized_end=993
+  _globals['_CREATEPARTITIONSREQUEST_TOPIC']._serialized_start=952
+  _globals['_CREATEPARTITIONSREQUEST_TOPIC']._serialized_end=993
+  _globals['_CREATEPARTITIONSRESPONSE']._serialized_start=996
+  _globals['_CREATEPARTITIONSRESPONSE']._serialized_end=1135
+  _globals['_CREATEPARTITIONSRESPONSE_TOPIC']._serialized_start=437
+  _globals['_CREATEPARTITIONSRESPONSE_TOPIC']._serialized_end=490
+  _globals['_DESCRIBETOPICSREQUEST']._serialized_start=1137
+  _globals['_DESCRIBETOPICSREQUEST']._serialized_end=1201
+  _globals['_DESCRIBETOPICSRESPONSE']._serialized_start=1204
+  _globals['_DESCRIBETOPICSRESPONSE']._serialized_end=1517
+  _globals['_DESCRIBETOPICSRESPONSE_TOPIC']._serialized_start=1287
+  _globals['_DESCRIBETOPICSRESPONSE_TOPIC']._serialized_end=1517
+  _globals['_PARTITIONDESCRIPTION']._serialized_start=1520
+  _globals['_PARTITIONDESCRIPTION']._serialized_end=1952
+  _globals['_MIRRORSTATUS']._serialized_start=1955
+  _globals['_MIRRORSTATUS']._serialized_end=2092
+  _globals['_SIZELIMITSTATUS']._serialized_start=2094
+  _globals['_SIZELIMITSTATUS']._serialized_end=2179
+  _globals['_ARCHIVESTATUS']._serialized_start=2182
+  _globals['_ARCHIVESTATUS']._serialized_end=2406
+  _globals['_TOPICS']._serialized_start=2409
+  _globals['_TOPICS']._serialized_end=2751
 # @@protoc_insertion_point(module_scope)

@@ -1,3 +1,4 @@
+from ottla.v1 import contracts_pb2 as _contracts_pb2
 from ottla.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -122,7 +123,7 @@ class DescribeTopicsRequest(_message.Message):
 class DescribeTopicsResponse(_message.Message):
     __slots__ = ("topics",)
     class Topic(_message.Message):
-        __slots__ = ("name", "error", "topic_id", "internal", "partitions", "max_message_bytes", "has_plain_keys")
+        __slots__ = ("name", "error", "topic_id", "internal", "partitions", "max_message_bytes", "has_plain_keys", "contract")
         NAME_FIELD_NUMBER: _ClassVar[int]
         ERROR_FIELD_NUMBER: _ClassVar[int]
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
@@ -130,6 +131,7 @@ class DescribeTopicsResponse(_message.Message):
         PARTITIONS_FIELD_NUMBER: _ClassVar[int]
         MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
         HAS_PLAIN_KEYS_FIELD_NUMBER: _ClassVar[int]
+        CONTRACT_FIELD_NUMBER: _ClassVar[int]
         name: str
         error: _types_pb2.Error
         topic_id: bytes
@@ -137,7 +139,8 @@ class DescribeTopicsResponse(_message.Message):
         partitions: _containers.RepeatedCompositeFieldContainer[PartitionDescription]
         max_message_bytes: int
         has_plain_keys: bool
-        def __init__(self, name: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., max_message_bytes: _Optional[int] = ..., has_plain_keys: _Optional[bool] = ...) -> None: ...
+        contract: _contracts_pb2.Contract
+        def __init__(self, name: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., topic_id: _Optional[bytes] = ..., internal: _Optional[bool] = ..., partitions: _Optional[_Iterable[_Union[PartitionDescription, _Mapping]]] = ..., max_message_bytes: _Optional[int] = ..., has_plain_keys: _Optional[bool] = ..., contract: _Optional[_Union[_contracts_pb2.Contract, _Mapping]] = ...) -> None: ...
     TOPICS_FIELD_NUMBER: _ClassVar[int]
     topics: _containers.RepeatedCompositeFieldContainer[DescribeTopicsResponse.Topic]
     def __init__(self, topics: _Optional[_Iterable[_Union[DescribeTopicsResponse.Topic, _Mapping]]] = ...) -> None: ...

@@ -46,7 +46,8 @@ async def script(capfd):
 )
 async def test_change_of_a_topic_with_records_needs_a_yes(script, command, stake):
     assert stake in await script.stopped(command)
-    assert await script.settings("web") == await script.settings("idle") == {}
+    assert await script.settings("web") == {"key.schema.id": "0"}  # learned from its records
+    assert await script.settings("idle") == {}
 
     assert stake in await script.run(f"{command} --yes")
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.client import Consumer, Producer, TopicPartition
+from ottla.client import Consumer, TopicPartition
 from ottla.schemas.codec.framing import prefix_of
 from ottla.schemas.model import Schema, SchemaType
 from tests.access.secured_broker import rule
@@ -39,13 +39,13 @@ async def test_json_is_encoded_and_other_text_is_rejected_unless_it_is_sent_unch
     assert values == [prefix_of(found.registered.schema_id) + b"\2", b"plain"]
 
 
-async def test_user_whom_the_registry_rejects_cannot_add_text_to_records_with_a_schema(site):
+@pytest.mark.slow
+async def test_user_whom_the_registry_rejects_cannot_add_text_to_a_topic_with_a_schema(site):
     topic = await site.topic()
-    async with Producer(site.address) as producer:
-        await producer.send(topic, prefix_of(1) + b"\2")
+    await site.broker.schemas.register(f"{topic}-value", Schema(SchemaType.AVRO, '"int"'))
 
     reply = await site.post(
         f"/topics/{topic}/records", **await produce_form(site, topic), value="x"
     )
 
-    assert reply.status == 401
+    assert reply.status == 400

@@ -63,16 +63,6 @@ async def test_same_topic_means_the_same_partition_and_a_key_can_be_deleted(site
     assert "Value null" in await site.text(f"{record}/2")
 
 
-async def test_produced_record_goes_to_the_partition_that_has_its_key(site):
-    topic = await site.topic(6)
-    elsewhere = (partition_for_key(b"k", 6) + 1) % 6
-    await produce(site, topic, {"key": b"k", "partition": elsewhere})
-
-    reply = await site.post(f"/topics/{topic}/records", key="k", deletes="1")
-
-    assert await partition_written(site, reply) == elsewhere
-
-
 async def test_new_key_follows_the_hash_that_the_topic_was_written_with(site):
     topic, keys = await site.topic(6), [b"key-%d" % number for number in range(9)]
     *written, new = ({"key": k, "partition": crc32_partitioner(k, PARTITIONS, ())} for k in keys)

@@ -20,6 +20,7 @@ import pytest
 from ottla.client import SchemaMismatchError
 from ottla.client.producer.declaring import serialized
 from ottla.client.schemas.json_encoding import json_encoder
+from ottla.client.schemas.topic_schemas import version_of
 from ottla.client.serialization import to_bytes
 from ottla.client.settings import ProducerSettings
 from ottla.schemas import checks
@@ -195,7 +196,8 @@ async def test_json_input_is_rounded_to_its_declared_precision(field):
     topic, text = Topic(), b'{"%s": "1970-01-01T00:00:00.0019Z"}' % field.encode()
     topic.register(record(**{field: MILLIS}))
 
-    assert (await json_encoder(topic.registry, "value", "t-value")).encode(text)[5:] == b"\2"
+    schema = await version_of(topic.registry, "t-value")
+    assert (await json_encoder(schema, "value")).encode(text)[5:] == b"\2"
 
 
 @pytest.mark.parametrize(

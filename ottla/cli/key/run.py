@@ -19,7 +19,7 @@ from ottla.cli.key.printing import KeyPrinter, Printer
 from ottla.cli.output import print_json, say
 from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
-from ottla.cli.records.schema_encoding import load_encoding, without_missing
+from ottla.cli.records.schema_encoding import find_schemas, load_encoding
 from ottla.client import ANY, Admin, Keys
 from ottla.client.admin.key_sample import recent_record
 from ottla.model.errors import ConflictError, OttlaError, OutcomeUnknownError, TopicReplacedError
@@ -186,10 +186,10 @@ class KeyCommand:
             keys = [_from_hex(text) if self._is_hex else os.fsencode(text) for text in texts]
         records = [InputRecord(value, key, headers, None, None) for key in keys]
         schemas = self._schemas.without_implied(["value"] if value is None else [])
-        self._schemas = await without_missing(schemas, self._connection, self._topic)
+        self._schemas, found = await find_schemas(schemas, self._connection, self._topic)
         if not self._schemas.subjects:
             return records
-        encode, _ = await load_encoding(self._schemas, self._connection, has_columns=False)
+        encode, _ = await load_encoding(self._schemas, found, has_columns=False)
         try:
             return list(map(encode, records))
         except ValueError as error:

@@ -240,8 +240,8 @@ def _parse_time_zone(
 @click.option(
     "--partitioner",
     type=click.Choice(["murmur2", "crc32"]),
-    help="Hash keys like Java clients (murmur2) or like librdkafka (crc32).  [default: the one "
-    "that matches the topic's latest records, otherwise murmur2]",
+    help="Hash keys like Java clients (murmur2) or like librdkafka (crc32).  [default: the "
+    "topic's key.hash]",
 )
 @click.option(
     "--ignore-partitions",

@@ -60,7 +60,8 @@ key_schema_option = click.option(
     "--key-schema/--no-key-schema",
     "has_key_schema",
     default=None,
-    help="Encode each key by the latest schema of the subject TOPIC-key.  [default: if it exists]",
+    help="Encode each key by the schema of the topic's keys, or else by the latest of the subject "
+    "TOPIC-key.  [default: unless the topic has plain keys, or no such subject]",
 )
 
 

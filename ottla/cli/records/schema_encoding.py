@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from functools import partial
+from collections.abc import Callable, Mapping
+from functools import cache, partial
 from typing import Final
 
 from ottla.cli.connection import Connection
@@ -14,53 +15,86 @@ from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.key_sample import has_schema
+from ottla.client.admin.contracts import contract_calls
 from ottla.client.schemas.errors import (
     SchemaNotFoundError,
     SchemaRegistryError,
 )
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.client.schemas.topic_schemas import TopicSchemas, version_of
 from ottla.schemas.codec.framing import ID_HEADERS, Part, frame_of
+from ottla.schemas.writer_schema import WriterSchema
 
 _OPT_OUTS: Final[dict[Part, str]] = {"key": "--no-key-schema", "value": "--no-schema"}
 
 
-async def without_missing(choice: SchemaChoice, connection: Connection, topic: str) -> SchemaChoice:
-    """Return the choice without the implied parts whose subjects do not exist."""
-    missing = set[str]()
-    registry = open_registry(connection, choice.registry_url)
-    for part in (each for each in _OPT_OUTS if each in choice.implied):
-        admin = Admin(connection.servers, **connection.options())
+type Schemas = Mapping[Part, WriterSchema]
+
+
+async def find_schemas(
+    choice: SchemaChoice, connection: Connection, topic: str
+) -> tuple[SchemaChoice, Schemas]:
+    """Return the choice without the implied parts that have no schema, and the others' schemas."""
+    if not choice.subjects:
+        return choice, {}
+    registry = cache(partial(open_registry, connection, choice.registry_url))
+    async with Admin(connection.servers, **connection.options()) as admin:
+        is_external = choice.registry_url is not None
+        schemas = TopicSchemas(contract_calls(admin), registry, is_external=is_external)
+        found = {
+            part: schema
+            for part in _OPT_OUTS
+            if part in choice.subjects
+            and (schema := await _schema(choice, topic, part, schemas, registry))
+        }
+    return choice.without_implied(choice.implied - found.keys()), found
+
+
+async def _schema(
+    choice: SchemaChoice,
+    topic: str,
+    part: Part,
+    schemas: TopicSchemas,
+    registry: Callable[[], SchemaRegistry],
+) -> WriterSchema | None:
+    subject, version = choice.subjects[part], choice.version if part == "value" else None
+    if part in choice.implied:
         try:
-            if not await has_schema(registry, topic, part, admin):
-                missing.add(part)
+            return await schemas.implied(topic, part)
         except SchemaRegistryError as error:
             raise CommandError(
-                f"cannot determine whether subject {choice.subjects[part]!r} exists: {error}; to "
-                f"use {part}s unchanged, specify {_OPT_OUTS[part]}"
+                f"cannot determine whether subject {subject!r} exists: {error}; to use {part}s "
+                f"unchanged, specify {_OPT_OUTS[part]}"
             ) from error
-    return choice.without_implied(missing)
+    try:
+        if version is None and subject == f"{topic}-{part}":
+            return await schemas.required(topic, part)
+        return await version_of(registry(), subject, version)
+    except SchemaNotFoundError:
+        wanted = "no schema" if version is None else f"no version {version}"
+        raise CommandError(
+            f"subject {subject!r} has {wanted} to encode {part}s with; register it first"
+        ) from None
 
 
 async def load_encoding(
-    choice: SchemaChoice, connection: Connection, *, has_columns: bool
+    choice: SchemaChoice, schemas: Schemas, *, has_columns: bool
 ) -> tuple[Encode, ColumnTypes]:
-    """Fetch the schemas; return the function that encodes a record, and the types of columns."""
-    registry = open_registry(connection, choice.registry_url)
-    encoder = partial(_encoder, registry)
-    key = await encoder("key", choice.key_subject)
-    value = await encoder("value", choice.value_subject, choice.version, choice.message)
+    """Return the function that encodes a record, and the types of columns."""
+    encoders = [
+        await json_encoder(schema, part, choice.message if part == "value" else None)
+        for part, schema in schemas.items()
+    ]
 
     def encode(record: InputRecord) -> InputRecord:
-        for each in filter(None, (key, value)):
+        for each in encoders:
             record = _encoded(record, each, is_implied=each.part in choice.implied)
         return record
 
-    if value is None or not has_columns:
+    if "value" not in schemas or not has_columns:
         return encode, {}
-    schema = await registry.resolved(value.registered.id)
-    return encode, await asyncio.to_thread(column_types, schema, choice.message)
+    return encode, await asyncio.to_thread(column_types, schemas["value"].resolved, choice.message)
 
 
 def _encoded(record: InputRecord, encoder: JsonEncoder, *, is_implied: bool) -> InputRecord:
@@ -76,21 +110,3 @@ def _encoded(record: InputRecord, encoder: JsonEncoder, *, is_implied: bool) -> 
     # A copied header would outrank the new prefix.
     record = record._replace(headers=tuple(h for h in record.headers if h[0] != ID_HEADERS[part]))
     return record._replace(key=content) if part == "key" else record._replace(value=content)
-
-
-async def _encoder(
-    registry: SchemaRegistry,
-    part: Part,
-    subject: str | None,
-    version: int | None = None,
-    message: str | None = None,
-) -> JsonEncoder | None:
-    if subject is None:
-        return None
-    try:
-        return await json_encoder(registry, part, subject, version, message)
-    except SchemaNotFoundError:
-        wanted = "no schema" if version is None else f"no version {version}"
-        raise CommandError(
-            f"subject {subject!r} has {wanted} to encode {part}s with; register it first"
-        ) from None

@@ -20,19 +20,20 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.cli.records.key_placement import uses_crc32
 from ottla.cli.status_line import Progress
 from ottla.cli.topic.copy_target import Target, WantedTarget, open_target
 from ottla.client.admin.admin import Admin
+from ottla.client.admin.contracts import contract_calls
 from ottla.client.admin.importing import Import
 from ottla.client.admin.in_time_order import in_time_order
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
-from ottla.client.partitioners import Partitioner, crc32_partitioner
+from ottla.client.partitioners import PARTITIONERS, Partitioner
 from ottla.client.producer.producer import Producer
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
 from ottla.config.topic_settings import has_key_index
+from ottla.model.contract import OTHER_HASH
 from ottla.model.errors import ProducerFencedError
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import KEY_BYTES_MAX
@@ -67,7 +68,7 @@ def copy(connection: Connection, wanted: Copy) -> None:
         async with Producer(
             connection.servers,
             transactional_id=name,
-            partitioner=await _partitioner(connection, wanted, source, target),
+            partitioner=await _partitioner(admin, wanted, source, target),
             compression_type="zstd",  # A record may have fitted its topic only when compressed.
             max_request_size=REQUEST_RECORDS_BYTES_MAX,
             buffer_memory=2 * REQUEST_RECORDS_BYTES_MAX,
@@ -80,16 +81,22 @@ def copy(connection: Connection, wanted: Copy) -> None:
 
 
 async def _partitioner(
-    connection: Connection, wanted: Copy, source: TopicDescription, target: Target
+    admin: Admin, wanted: Copy, source: TopicDescription, target: Target
 ) -> Partitioner | None:
-    """Return how to place keys; ``None`` is murmur2."""
-    name, count = wanted.partitioner, len(source.partitions)
+    """Return how to place keys; ``None`` leaves that to the target's hash."""
+    name, calls = wanted.partitioner, contract_calls(admin)
     if len(target.topic.partitions) == 1:
         return None
     if not has_key_index(target.settings):
-        is_sampled = name is None and count > 1
-        is_crc32 = await uses_crc32(connection, source.name, count) if is_sampled else False
-        return crc32_partitioner if is_crc32 or name == "crc32" else None
+        own = await calls.of_keys(target.topic.name)
+        if name is None and own and own.key_hash is None:  # The copy gets the source's hash.
+            name = (await calls.of_keys(source.name) or own).key_hash
+        if name == OTHER_HASH:
+            raise CommandError(
+                f"the keys in topic {source.name} follow neither murmur2 nor crc32, so its writers "
+                "would not find them in the copy; specify --partitioner"
+            )
+        return PARTITIONERS.get(name or "")
     if name == "crc32":
         raise CommandError(
             f"topic {target.topic.name} has a key index, which needs murmur2; omit --partitioner"

@@ -2,38 +2,10 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager, suppress
-
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import read_pieces
-from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaRegistryAccessError
-from ottla.client.schemas.registry import SchemaRegistry
-from ottla.model.errors import OttlaError
 from ottla.record.records import Record, iterate_records
-from ottla.schemas.codec.framing import Part, frame_of
-
-
-async def has_schema(
-    registry: SchemaRegistry, topic: str, part: Part, admin: AbstractAsyncContextManager[Admin]
-) -> bool:
-    """Return whether a topic has a subject for its keys or values, or raise the registry's error.
-
-    The registry needs a login as soon as any listener does, so a user whom it rejects may still
-    write. Only then is ``admin`` entered, and the rejection counts if a record names a schema.
-    """
-    try:
-        return await registry.has_subject(f"{topic}-{part}")
-    except NoSchemaRegistryError:
-        return False
-    except SchemaRegistryAccessError:
-        record = None
-        async with admin as connected:
-            with suppress(OttlaError):
-                record = await recent_record(connected, topic)
-        if record and frame_of(getattr(record, part), record.headers, part):
-            raise
-        return False
 
 
 async def recent_record(admin: Admin, topic: str) -> Record | None:

@@ -33,7 +33,8 @@ class _InCaller(AsyncKeys):
 
     def __init__(self, topic: str, servers: str | Iterable[str], options: KeysOptions) -> None:
         super().__init__(topic, servers, **options)
-        self._local = LocalClient(partial(KeysSession, topic, self._settings))
+        new_session = partial(KeysSession, topic, self._settings, contract=self._contract)
+        self._local = LocalClient(new_session)
         self._is_used = False
         weakref.finalize(self, self._local.stop).atexit = False
 

@@ -161,9 +161,10 @@ class Producer(BlockingClient):
         session = self._usable()
         accumulator = session.accumulator
         queues = accumulator.topic(topic) or self._call(session.load_topic, topic)
-        if (schemas := session.schemas) is not None:
-            encoded = schemas.try_encode(topic, key, value)
-            key, value = encoded or self._call(schemas.encode, topic, key, value)
+        known, conformer = queues.contract, session.conformer
+        if known.has_schemas or conformer.asks_for_schemas or (key is not None and known.is_open):
+            conformed = conformer.try_conform(known, key, value, partition)
+            key, value = conformed or self._call(conformer.conform, known, key, value, partition)
         if key is not None or self._key_serializer is not None:
             key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:

@@ -23,6 +23,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Self, Unpack, overload
 
 from ottla.client import forks, host_process
+from ottla.client.conforming import asks_for_schemas
+from ottla.client.contracts import KnownContract
 from ottla.client.errors import ClientClosedError, DeserializationError
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
@@ -32,6 +34,7 @@ from ottla.client.producer.declaring import serialized
 from ottla.client.record_types import Generic, Key, Value
 from ottla.client.schemas.reading import SchemaPendingError, TypedRecords
 from ottla.client.serialization import (
+    RAW_TYPES,
     GivenHeaders,
     QuotedKeyError,
     checked_headers,
@@ -145,6 +148,8 @@ class Keys(Generic[Key, Value]):
         self._topic = topic
         self._settings = settings = read_settings(KeysSettings, bootstrap_servers, options)
         self._writing = settings.for_writing()
+        self._contract = KnownContract(topic)
+        self._asks_for_schemas = asks_for_schemas(self._writing)
         read_key = deserializer_for(settings.key_type, "key_type") or settings.key_deserializer
         read_value = deserializer_for(settings.value_type) or settings.value_deserializer
         self._reading = TypedRecords(
@@ -397,7 +402,7 @@ class Keys(Generic[Key, Value]):
         host_process.notice_fork()
         self._check_open()
         if self._session is None:
-            self._session = KeysSession(self._topic, self._settings)
+            self._session = KeysSession(self._topic, self._settings, contract=self._contract)
         return await work(self._session, *arguments)
 
     def _check_open(self) -> None:
@@ -469,10 +474,15 @@ class Keys(Generic[Key, Value]):
 
     # --- Conversion ---
 
+    def _may_have_schema(self, content: object) -> bool:
+        known = self._contract
+        is_plain = known.is_announced and not (known.has_schemas or self._asks_for_schemas)
+        return not (is_plain or isinstance(content, RAW_TYPES))
+
     async def _key(self, key: object) -> bytes:
         settings = self._settings
-        if settings.key_schema is not None:
-            key, _ = await self._run(lambda own: own.schemas.encode(self._topic, key, None))
+        if settings.key_serializer is None and self._may_have_schema(key):
+            key, _ = await self._run(KeysSession.encode, key, None)
         serialize = partial(key_bytes, key, settings.key_serializer, self._topic)
         try:
             raw = serialize(has_plain_keys=False)
@@ -487,8 +497,8 @@ class Keys(Generic[Key, Value]):
     async def _add(
         self, request: pb.AppendIfRequest, key: object, value: object, headers: GivenHeaders
     ) -> None:
-        if self._settings.value_schema is not None:
-            _, value = await self._run(lambda own: own.schemas.encode(self._topic, None, value))
+        if self._settings.value_serializer is None and self._may_have_schema(value):
+            _, value = await self._run(KeysSession.encode, None, value)
         raw, headers = serialized(self._writing, value, headers)
         added = request.records.add(key=await self._key(key), value=raw)
         for name, content in checked_headers(headers) if headers else ():

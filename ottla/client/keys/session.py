@@ -14,14 +14,16 @@ import uuid
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from ottla.client import rpc, slow_links
 from ottla.client.addresses import Address
 from ottla.client.backoff import Retries
 from ottla.client.broken_paths import with_remedy
 from ottla.client.cluster_metadata import TopicLeaders
+from ottla.client.conforming import Conformer
 from ottla.client.connections import Connections
+from ottla.client.contracts import ContractCalls, KnownContract
 from ottla.client.errors import BrokerUnavailableError, ClientClosedError
 from ottla.client.keys.settings import KeysSettings
 from ottla.client.keys.stream import MESSAGE_BYTES_MAX, KeyStream
@@ -39,9 +41,6 @@ from ottla.model.keys import AppendAttempts, PublisherNames, conflict
 from ottla.record.key_hash import partition_for_key
 from ottla.runtime.futures import may_go_unretrieved
 from ottla.v1 import keys_pb2 as pb
-
-if TYPE_CHECKING:
-    from ottla.client.schemas.writing import SchemaWriter
 
 type Request = (
     pb.ReadKeysRequest
@@ -78,11 +77,14 @@ class KeysSession:
         settings: KeysSettings,
         connections: Connections | None = None,
         publisher: str | None = None,
+        contract: KnownContract | None = None,
     ) -> None:
+        """The session keeps ``contract`` current."""
+        self._contract = contract or KnownContract(topic)
         self._topic = topic
         self._settings = settings
         self._connections = connections or Connections(settings, uses_sockets=True)
-        self._metadata = MetadataCache(self._connections, settings, on_update=self._leave_fenced)
+        self._metadata = MetadataCache(self._connections, settings, on_update=self._updated)
         self._names = PublisherNames(publisher or uuid.uuid4().hex)
         self._tasks = ClientTasks("client of keys", self._fail)
         self._streams: dict[Address, KeyStream] = {}
@@ -92,11 +94,14 @@ class KeysSession:
         self._failure: OttlaError | None = None
 
     @cached_property
-    def schemas(self) -> SchemaWriter:
-        """Encodes by ``key_schema`` and ``value_schema``."""
-        from ottla.client.schemas.writing import SchemaWriter  # noqa: PLC0415 -- rarely needed
+    def _conformer(self) -> Conformer:
+        calls = ContractCalls(self._connections, self._metadata, self._settings)
+        return Conformer(self._settings.for_writing(), calls)
 
-        return SchemaWriter(self._settings.for_writing())
+    async def encode(self, key: object, value: object) -> tuple[Any, Any]:
+        """Return key and value, encoded by the topic's schemas if it has any."""
+        self._contract.announce(await self.topic())
+        return await self._conformer.encode(self._contract, key, value)
 
     async def start(self) -> None:
         """Connect, unless that is done. Concurrent calls share one attempt."""
@@ -274,6 +279,11 @@ class KeysSession:
             if task is None or task.cancelling():
                 raise
             raise RequestTimedOutError("the client was stopped") from None  # as grpcio reports it
+
+    def _updated(self) -> None:
+        self._leave_fenced()
+        if (topic := self._metadata.snapshot.topics.get(self._topic)) and topic.error is None:
+            self._contract.announce(topic)
 
     def _leave_fenced(self) -> None:
         before, self._serving = self._serving, list(self._metadata.snapshot.brokers.values())

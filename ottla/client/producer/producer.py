@@ -146,7 +146,7 @@ class Producer:
         Waits for at most ``max_block_ms``, while the buffer is full or a topic's metadata loads.
 
         Args:
-            topic: the topic to write to.
+            topic: the topic to write to; a record must match its schemas, if it has any.
             value: the record's value; ``None`` is a tombstone in compacted topics.
             key: records with equal keys go to the same partition.
             headers: a dictionary, or pairs of a name and bytes, text or ``None``.
@@ -162,11 +162,12 @@ class Producer:
             UnknownTopicOrPartitionError: the topic or partition does not exist.
             OttlaError: the producer is not running (``ClientClosedError``), or has failed.
         """
-        session = self._usable()
-        accumulator = session.accumulator
+        accumulator = (session := self._usable()).accumulator
         queues = accumulator.topic(topic) or await session.load_topic(topic)
-        if session.schemas is not None:
-            key, value = await session.schemas.encode(topic, key, value)
+        known, conformer = queues.contract, session.conformer
+        if known.has_schemas or conformer.asks_for_schemas or (key is not None and known.is_open):
+            conformed = conformer.try_conform(known, key, value, partition)
+            key, value = conformed or await conformer.conform(known, key, value, partition)
         if type(key) is not bytes or self._key_serializer is not None:
             key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:
@@ -229,17 +230,15 @@ class Producer:
                 f"the partitions of topic {topic!r} are not known yet; "
                 f"'await producer.partitions_for({topic!r})' before send_nowait"
             )
-        if session.schemas is not None:
-            if (encoded := session.schemas.encode_now(topic, key, value)) is None:
-                raise TopicNotLoadedError(
-                    f"the schemas of this record are not known yet for topic {topic!r}; send the "
-                    "first record of each class with 'await producer.send(...)'"
-                )
-            key, value = encoded
+        known, conformer = queues.contract, session.conformer
+        if known.has_schemas or conformer.asks_for_schemas:
+            key, value = conformer.encode_now(known, key, value)
         if key is not None or self._key_serializer is not None:
             key = key_bytes(key, self._key_serializer, topic, has_plain_keys=queues.has_plain_keys)
         if type(value) is not bytes or self._value_serializer is not None:
             value, headers = serialized(self._settings, value, headers)
+        if key is not None and known.is_open:
+            session.decide_soon(known, key, partition)
         headers = checked_headers(headers) if headers else ()
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
@@ -416,6 +415,7 @@ class Producer:
         """
         session = self._usable()
         queues = session.accumulator.topic(topic) or await session.load_topic(topic)
+        await session.conformer.prepare(queues.contract)
         return set(queues.partitions)
 
     def statistics(self) -> ProducerStatistics:

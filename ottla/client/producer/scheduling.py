@@ -63,6 +63,8 @@ class Later(NamedTuple):
         partition = self.partition
         if partition is None and settings.partitioner is not None:
             partition = settings.partitioner(key, target.partitions, target.available)
+        elif partition is None and key is not None:  # It raises if the topic has no known hash.
+            target.contract.partition_for_key(key, len(target.partitions))
         if partition is not None:
             target.queue(partition)
             request.append((schedule_headers.PARTITION, b"%d" % partition))

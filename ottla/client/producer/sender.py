@@ -135,13 +135,14 @@ class Sender:
                 if topic is not None and isinstance(topic.error, UnknownTopicOrPartitionError):
                     deleted.append(name)
                 elif topic is not None and topic.error is None:
-                    accumulator.update_topic(
+                    queues = accumulator.update_topic(
                         name,
                         partition_count=len(topic.partitions),
                         available=snapshot.available_partitions(name),
                         max_message_bytes=topic.max_message_bytes,
                         has_plain_keys=topic.has_plain_keys,
                     )
+                    queues.contract.announce(topic)
             if deleted:
                 self._metadata.forget(accumulator.unload(deleted))
             waiting, self._leaderless = self._leaderless, set()

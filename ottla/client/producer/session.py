@@ -13,10 +13,12 @@ import asyncio
 from collections import Counter, deque
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from ottla.client.clock import monotonic_ms
+from ottla.client.conforming import Conformer
 from ottla.client.connections import Connections
+from ottla.client.contracts import ContractCalls, KnownContract
 from ottla.client.coordinators import GroupCoordinator, TransactionCoordinator
 from ottla.client.errors import BufferFullError, ClientClosedError, RecordsFailedError
 from ottla.client.metadata import MetadataCache
@@ -34,23 +36,12 @@ from ottla.model.transactions import ProducerIdentity
 from ottla.record.builder import Headers, size_upper_bound
 from ottla.v1 import cluster_pb2, log_pb2
 
-if TYPE_CHECKING:
-    from ottla.client.schemas.writing import SchemaWriter
-
 UNLOADED_PARTITIONS_MAX: Final = 10_000
 """How many partitions of idle or deleted topics keep their sequence numbers, in about 20 MB."""
 
 RELOAD_TIMEOUT_MS: Final = 3_000
 """How long a record waits for the metadata of an unloaded topic. After that, it is buffered by the
 last known partitions, so that an outage blocks ``send`` no more than for a topic in use."""
-
-
-def _schema_writer(settings: ProducerSettings) -> SchemaWriter | None:
-    if settings.key_schema is None and settings.value_schema is None:
-        return None
-    from ottla.client.schemas.writing import SchemaWriter  # noqa: PLC0415 -- rarely needed
-
-    return SchemaWriter(settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +73,9 @@ class ProducerSession[Handle: RecordHandle]:
         self.accumulator = Accumulator(
             settings, wake=self._wake, settled=self._settled, handle_type=handle_type, ledger=ledger
         )
-        self.schemas = _schema_writer(settings)
+        calls = ContractCalls(self.connections, self.metadata, settings)
+        self.conformer: Final = Conformer(settings, calls)
+        self._deciding: set[KnownContract] = set()
         self._sender = Sender(self.accumulator, self.connections, self.metadata, settings)
         self.transactions = (
             None
@@ -158,13 +151,27 @@ class ProducerSession[Handle: RecordHandle]:
                 del self._loading[name]
         available = self.metadata.snapshot.available_partitions(name)
         with self.accumulator.lock:
-            return self.accumulator.update_topic(
+            queues = self.accumulator.update_topic(
                 name,
                 partition_count=len(leaders.partitions),
                 available=available,
                 max_message_bytes=leaders.max_message_bytes,
                 has_plain_keys=leaders.has_plain_keys,
             )
+        queues.contract.announce(leaders)
+        return queues
+
+    def decide_soon(self, known: KnownContract, key: bytes, partition: int | None) -> None:
+        """Have a key decide what is open in its topic's contract, without waiting for that."""
+
+        async def decide() -> None:
+            with suppress(OttlaError):  # The next key tries again.
+                await self.conformer.decide(known, key, partition)
+            self._deciding.discard(known)
+
+        if known not in self._deciding and self.conformer.would_decide(known, partition):
+            self._deciding.add(known)
+            self._sender.tasks.spawn(decide(), name="ottla-producer-contract")
 
     async def _unload_idle_topics(self) -> None:
         accumulator = self.accumulator

@@ -1,21 +1,25 @@
-"""Encodes a producer's keys and values as ``key_schema`` and ``value_schema`` specify.
+"""Encodes a producer's keys and values, as their topic's contract and its settings specify.
 
-The first value of a class in a topic registers the class's schema under ``TOPIC-value`` or
-``TOPIC-key``. After that, encoding needs no request. A dictionary has no schema of its own, so it
-is encoded by the subject's latest version, which is fetched again when a value does not match it.
+Without ``key_schema`` and ``value_schema``, the topic's own schemas apply, if it has any. With
+them, the first value of a class in a topic registers the class's schema under ``TOPIC-value`` or
+``TOPIC-key``; a dictionary has no schema of its own, so it gets the subject's latest version. After
+that, encoding needs no request. A latest version is fetched again when a value does not match it.
+
+Keys always keep the schema that the topic's keys have, because its id is part of their bytes.
 """
 
 from __future__ import annotations
 
 import asyncio
 import base64
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
+from ottla.client.contracts import ContractCalls
 from ottla.client.schemas.deriving import avro_schema, json_schema
 from ottla.client.schemas.errors import (
     IncompatibleSchemaError,
@@ -23,13 +27,22 @@ from ottla.client.schemas.errors import (
     SchemaRegistryUnavailableError,
 )
 from ottla.client.schemas.reading import registry_of
-from ottla.client.serialization import protobuf_class
+from ottla.client.schemas.topic_schemas import TopicSchemas
+from ottla.client.serialization import RAW_TYPES, protobuf_class
 from ottla.client.settings import ProducerSettings
+from ottla.model.contract import NO_SCHEMA, Contract
 from ottla.model.errors import InvalidConfigError
 from ottla.runtime.cache import Cache
 from ottla.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.schemas.codec.conversion import json_writer
 from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.framing import Part, encode_message_path, prefix_of
+from ottla.schemas.codec.framing import (
+    Part,
+    encode_message_path,
+    key_form,
+    looks_like_json,
+    prefix_of,
+)
 from ottla.schemas.codec.json_values import write_json
 from ottla.schemas.codec.numpy_values import is_of_numpy, without_numpy
 from ottla.schemas.codec.protobuf_types import Descriptor
@@ -38,6 +51,7 @@ from ottla.schemas.codec.second_attempt import write_again
 from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.schemas.parsing import is_built_in_import
 from ottla.schemas.protobuf_positions import declared_first, path_in
+from ottla.schemas.writer_schema import WriterSchema
 
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import RegisteredSchema
@@ -47,71 +61,159 @@ type Encode = Callable[[Any], bytes]
 ENCODERS_MAX: Final = 10_000
 """Combinations of topic and class that are remembered."""
 
-_UNCHANGED: Final = (bytes, bytearray, memoryview, type(None))
+FETCHED_MAX: Final = 1_000
+"""Topics' own schemas that are kept for further classes."""
+
+_PARTS: Final[tuple[Part, ...]] = ("key", "value")
+_OPEN: Final = Contract()
 _WITHOUT_SCHEMA: Final = (Mapping, list, tuple, set, frozenset)
 
 
-class SchemaWriter:
-    """See above. Only :meth:`encode` needs the event loop; the other methods are thread-safe."""
+class _Fetched(NamedTuple):
+    """A topic's own schema for keys or values."""
 
-    def __init__(self, settings: ProducerSettings) -> None:
+    schema: WriterSchema
+    codec: Codec
+
+
+class SchemaWriter:
+    """See above. Only the coroutines need the event loop; the other methods are thread-safe."""
+
+    def __init__(self, settings: ProducerSettings, calls: ContractCalls | None = None) -> None:
+        """Without ``calls``, only the parts for which the settings name a format are encoded."""
         self._settings = settings
         self._formats = {"key": settings.key_schema, "value": settings.value_schema}
-        self._registry = registry_of(settings)
-        self._encoders: Cache[tuple[str, Part, type], Encode] = Cache(ENCODERS_MAX)
+        self._registry = registry = registry_of(settings)
+        self._is_external = is_external = settings.schema_registry is not None
+        self._schemas: TopicSchemas | None = None
+        if calls is not None:
+            self._schemas = TopicSchemas(calls, lambda: registry, is_external=is_external)
+        self._is_implied = {
+            "key": bool(calls) and not (settings.key_schema or settings.key_serializer),
+            "value": bool(calls) and not (settings.value_schema or settings.value_serializer),
+        }
+        self._fetched: Cache[tuple[str, Part], tuple[_Fetched | None]] = Cache(FETCHED_MAX)
+        self._encoders: Cache[tuple[str, Part, type, int], Encode] = Cache(ENCODERS_MAX)
         self._lock = asyncio.Lock()
 
-    def encode_now(self, topic: str, key: object, value: object) -> tuple[Any, Any] | None:
-        """Return key and value, or ``None`` if that needs the registry.
+    def encode_now(
+        self, topic: str, key: object, value: object, contract: Contract = _OPEN
+    ) -> tuple[Any, Any] | None:
+        """Return key and value, or ``None`` if that needs a request.
 
         Raises :exc:`SchemaMismatchError`.
         """
-        encode_key = _unchanged if key is None else self._encoder(topic, "key", key)
-        encode_value = self._encoder(topic, "value", value)
+        encode_key = _unchanged if key is None else self._encoder(topic, "key", key, contract)
+        encode_value = self._encoder(topic, "value", value, contract)
         if encode_key is None or encode_value is None:
             return None
         return encode_key(key), encode_value(value)
 
-    def try_encode(self, topic: str, key: object, value: object) -> tuple[Any, Any] | None:
+    def try_encode(
+        self, topic: str, key: object, value: object, contract: Contract = _OPEN
+    ) -> tuple[Any, Any] | None:
         """Like :meth:`encode_now`, but leaves a mismatch to :meth:`encode`."""
         try:
-            return self.encode_now(topic, key, value)
+            return self.encode_now(topic, key, value, contract)
         except SchemaMismatchError:
             return None
 
-    async def encode(self, topic: str, key: object, value: object) -> tuple[Any, Any]:
+    async def encode(
+        self, topic: str, key: object, value: object, contract: Contract = _OPEN
+    ) -> tuple[Any, Any]:
         """Return key and value, after registering or fetching their schemas if necessary."""
-        if (encoded := self.try_encode(topic, key, value)) is not None:
+        if (encoded := self.try_encode(topic, key, value, contract)) is not None:
             return encoded
+        async with self._turn(topic):
+            return (
+                await self._encode(topic, "key", key, contract),
+                await self._encode(topic, "value", value, contract),
+            )
+
+    async def prepare(self, topic: str, contract: Contract) -> None:
+        """Fetch the topic's own schemas, so that :meth:`encode_now` can use them."""
+        async with self._turn(topic):
+            for part in _PARTS:
+                if self._may_be_implied(part, contract) and not self._has(topic, part, contract):
+                    await self._fetch(topic, part)
+
+    @asynccontextmanager
+    async def _turn(self, topic: str) -> AsyncIterator[None]:
         timeout_ms = max(self._settings.max_block_ms, self._settings.request_timeout_ms)
         try:
             async with asyncio.timeout(timeout_ms / 1000), self._lock:
-                return (
-                    await self._encode(topic, "key", key),
-                    await self._encode(topic, "value", value),
-                )
+                yield
         except TimeoutError:
             raise SchemaRegistryUnavailableError(
                 f"the schemas of topic {topic!r} were not available within {timeout_ms} ms; check "
                 "that the schema registry is reachable"
             ) from None
 
-    def _encoder(self, topic: str, part: Part, content: object) -> Callable[[Any], Any] | None:
-        if self._formats[part] is None or isinstance(content, _UNCHANGED):
+    def _encoder(
+        self, topic: str, part: Part, content: object, contract: Contract
+    ) -> Callable[[Any], Any] | None:
+        is_chosen = self._formats[part] is not None
+        if isinstance(content, RAW_TYPES) or not (
+            is_chosen or self._may_be_implied(part, contract)
+        ):
             return _unchanged
-        return self._encoders.get((topic, part, type(content)))
+        place = topic, part, type(content), self._key_id(contract) if part == "key" else NO_SCHEMA
+        encode = self._encoders.get(place)
+        if encode is None and not is_chosen and (found := self._has(topic, part, contract)):
+            if found[0] is None:
+                return _unchanged
+            self._encoders.put(place, encode := _by_topic(found[0], part, _class_of(content)))
+        return encode
 
-    async def _encode(self, topic: str, part: Part, content: object) -> object:
+    def _may_be_implied(self, part: Part, contract: Contract) -> bool:
+        if self._is_external:
+            return self._is_implied[part] and (part == "value" or contract.key_form != NO_SCHEMA)
+        return self._is_implied[part] and contract.schema_id_of(part) != NO_SCHEMA
+
+    def _key_id(self, contract: Contract) -> int:
+        """Return the schema id that keys must have, or 0 if this writer chooses it."""
+        if self._is_external:
+            return contract.key_form or NO_SCHEMA
+        return contract.key_schema_id if contract.key_form or self._is_implied["key"] else NO_SCHEMA
+
+    def _has(self, topic: str, part: Part, contract: Contract) -> tuple[_Fetched | None] | None:
+        """Return the result of :meth:`_fetch`, if it still applies."""
+        found = self._fetched.get((topic, part))
+        if found is None or found[0] is None:
+            return found if self._is_external else None
+        is_current = part == "value" or self._key_id(contract) in (NO_SCHEMA, found[0].schema.id)
+        return found if is_current else None
+
+    async def _fetch(self, topic: str, part: Part) -> _Fetched | None:
+        assert self._schemas is not None
+        find = self._schemas.implied if self._is_implied[part] else self._schemas.required
+        fetched = None
+        if (schema := await find(topic, part)) is not None:
+            fetched = _Fetched(schema, await asyncio.to_thread(codec_for, schema.resolved))
+        self._fetched.put((topic, part), (fetched,))
+        return fetched
+
+    async def _encode(self, topic: str, part: Part, content: object, contract: Contract) -> object:
         kind, subject = _class_of(content), f"{topic}-{part}"
-        uses_latest = self._formats[part] == "latest" or issubclass(kind, _WITHOUT_SCHEMA)
-        if (known := self._encoder(topic, part, content)) is not None:
+        key_id = self._key_id(contract) if part == "key" else NO_SCHEMA
+        is_own = self._formats[part] not in (None, "latest") and not issubclass(
+            kind, _WITHOUT_SCHEMA
+        )
+        if (known := self._encoder(topic, part, content, contract)) is not None:
             try:
                 return known(content)
             except SchemaMismatchError:
-                if not uses_latest:
+                if is_own:
                     raise
-        encode = await (self._latest if uses_latest else self._own)(subject, part, kind)
-        self._encoders.put((topic, part, type(content)), encode)
+        encode = await self._own(subject, part, kind) if is_own else None
+        if encode is not None and key_id and key_form(encode(content)) != key_id:
+            encode = None
+        if encode is None and (key_id or self._is_implied[part]):
+            if (fetched := await self._fetch(topic, part)) is None:
+                return content
+            encode = _by_topic(fetched, part, kind)
+        encode = encode or await self._latest(subject, part, kind)
+        self._encoders.put((topic, part, type(content), key_id), encode)
         return encode(content)
 
     async def _latest(self, subject: str, part: Part, kind: type) -> Encode:
@@ -124,7 +226,7 @@ class SchemaWriter:
                 error.error_code,
             ) from None
         codec = await self._registry.codec(latest.id)
-        return self._framed(latest.id, *_writers(codec, kind, part))
+        return _framed(latest.id, *_writers(codec, kind, part))
 
     async def _own(self, subject: str, part: Part, kind: type) -> Encode:
         chosen, message = self._formats[part], protobuf_class(kind)
@@ -143,22 +245,11 @@ class SchemaWriter:
             schema_id = await self._register_json(subject, kind)
             exact = partial(write_json, is_key=part == "key")
             tolerant = partial(write_tolerant_json, is_key=part == "key", must_read=True)
-            return self._framed(schema_id, exact, tolerant)
+            return _framed(schema_id, exact, tolerant)
         schema = avro_schema(kind)
         codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
         writers = _writers(codec, kind, part)
-        return self._framed(await self._register(subject, schema), *writers)
-
-    def _framed(self, schema_id: int, exact: Encode, tolerant: Encode) -> Encode:
-        prefix = prefix_of(schema_id)
-
-        def encode(content: object) -> bytes:
-            try:
-                return prefix + exact(content)
-            except Exception as error:  # noqa: BLE001 -- the application's validators have run
-                return prefix + write_again(content, error, exact, tolerant)
-
-        return encode
+        return _framed(await self._register(subject, schema), *writers)
 
     async def _register_file(
         self, subject: str, file: Descriptor, registered: dict[str, Reference]
@@ -198,6 +289,43 @@ class SchemaWriter:
             return (await self._registry.look_up(subject, schema)).id
         except SchemaNotFoundError:
             return await self._registry.register(subject, schema)
+
+
+def _framed(schema_id: int, exact: Encode, tolerant: Encode) -> Encode:
+    prefix = prefix_of(schema_id)
+
+    def encode(content: object) -> bytes:
+        try:
+            return prefix + exact(content)
+        except Exception as error:  # noqa: BLE001 -- the application's validators have run
+            return prefix + write_again(content, error, exact, tolerant)
+
+    return encode
+
+
+def _by_topic(fetched: _Fetched, part: Part, kind: type) -> Encode:
+    """Return the encoder for a topic's own schema. Text that does not match it may be JSON."""
+    schema, codec = fetched
+    framed = _framed(schema.id, *_writers(codec, kind, part))
+
+    def encode(content: object) -> bytes:
+        try:
+            return framed(content)
+        except SchemaMismatchError as error:
+            reason = error
+        if isinstance(content, str):
+            try:
+                return prefix_of(schema.id) + json_writer(codec, is_key=part == "key")(
+                    content.encode()
+                )
+            except SchemaMismatchError as error:
+                reason = error if looks_like_json(content.encode()) else reason
+        raise SchemaMismatchError(
+            f"the {part} does not match {schema.title}: {reason}; correct it, or pass bytes to "
+            "send it unchanged"
+        ) from None
+
+    return encode
 
 
 def _class_of(content: object) -> type:

@@ -8,12 +8,13 @@ request. A request succeeds or fails as a whole, but a failed one may be committ
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final, Protocol
 
 from msgspec import Struct
 
 from ottla.record.builder import Headers
+from ottla.schemas.codec.framing import Part
 
 PUBLISH_RECORDS_MAX: Final = 10_000
 """Records in one request. This bounds the work per request, and keeps a response under 200 kB."""
@@ -44,6 +45,8 @@ class Publication(Struct, frozen=True):
     timeout_ms: int = 0
     partition: int | None = None
     partition_count: int = 0
+    json_parts: Collection[Part] = ()
+    """What is encoded if the topic has a schema for it, unless it names a schema already."""
 
 
 class Published(Struct, frozen=True):

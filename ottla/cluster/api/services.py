@@ -35,6 +35,7 @@ from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.admin import AdministrationService, ConfigsService
 from ottla.cluster.api.archives import ArchivesService
 from ottla.cluster.api.backups import BackupsService
+from ottla.cluster.api.contracts import ContractsService
 from ottla.cluster.api.erasures import ErasuresService
 from ottla.cluster.api.jobs import JobsService
 from ottla.cluster.api.keys import KeysService
@@ -52,6 +53,7 @@ from ottla.model.administration import (
     RecentChange,
     SizeLimitStatus,
 )
+from ottla.model.contract import Contract
 from ottla.model.errors import InvalidRequestError, OttlaError, Result
 from ottla.model.ids import (
     BrokerId,
@@ -497,6 +499,7 @@ class TopicDescription(Struct, frozen=True):
     """The topic's ``max.message.bytes`` as this broker resolves it; 0 for an internal topic."""
     has_plain_keys: bool = False
     """See :mod:`ottla.config.quoted_keys`."""
+    contract: Contract | None = None
 
 
 class TopicsService(Protocol):
@@ -724,6 +727,7 @@ class Services(Struct, frozen=True, kw_only=True):
     jobs: JobsService | None = None
     subscribe: SubscribeService | None = None
     keys: KeysService | None = None
+    contracts: ContractsService | None = None
     publish: PublishService | None = None
     """Built on top of the others, so it is added last."""
     history: History = field(default_factory=History)

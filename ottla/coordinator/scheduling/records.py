@@ -31,6 +31,7 @@ class Target(Struct, frozen=True):
     schema_check: RecordCheck | None = None
     has_key_index: bool = False
     mirror_source: str = ""
+    key_hash: str | None = None
 
     def rejection(self, stored_key: bytes, payload: Payload) -> OttlaError | None:
         """Return why the topic would not accept the record."""

@@ -42,7 +42,7 @@ from ottla.model.errors import OttlaError, TopicFullError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, KIB
 from ottla.record.builder import BatchBuilder
-from ottla.record.key_hash import partition_for_key
+from ottla.record.key_hash import placement_for
 from ottla.record.scheduled_records import Payload, due_ms_of
 
 ROUND_RECORDS_MAX: Final = 400
@@ -442,7 +442,7 @@ def _partition(topic: _Topic, payload: Payload, target: Target, round_: _Round) 
         return payload.partition
     count = len(target.has_leader)
     if payload.key is not None:
-        return partition_for_key(payload.key, count)
+        return placement_for(target.name, target.key_hash)(payload.key, count)
     if round_.keyless_partition is None:
         topic.keyless_partition = _least_busy(topic, target, round_.now_ms)
         round_.keyless_partition = topic.keyless_partition

@@ -38,7 +38,7 @@ from ottla.http_api.keys.messages import (
     ManyKeysQuery,
     ValueQuery,
 )
-from ottla.http_api.messages import HasSubject, ReceivedRecord, WriteQuery
+from ottla.http_api.messages import ContractOf, ReceivedRecord, WriteQuery
 from ottla.http_api.responding import RESPONSE_COPIES, charged, while_open
 from ottla.http_api.value_limit import value_check
 from ottla.model.acls import Operation, Resource, ResourceType
@@ -72,7 +72,7 @@ class KeyHandlers:
         access: Callable[[], AccessService],
         publish: Callable[[], PublishService],
         converting: Callable[[], Converting],
-        has_subject: HasSubject,
+        contract_of: ContractOf,
         body_bytes_max: int,
         memory: ResponseMemory,
     ) -> None:
@@ -81,7 +81,7 @@ class KeyHandlers:
         self._access = access
         self._publish = publish
         self._converting = converting
-        self._has_subject = has_subject
+        self._contract_of = contract_of
         self._body_bytes_max = body_bytes_max
         self._memory = memory
 
@@ -160,7 +160,7 @@ class KeyHandlers:
                 "the request has no body; send an empty one for an empty value, or use DELETE"
             )
         query = decode_query(request.raw_query, KeyWriteQuery)
-        implied = query.implied_parts(topic, self._has_subject)
+        implied = query.implied_parts(self._contract_of(topic))
         is_stored = "value" not in {*query.parts_with_schema, *implied}
         check = await value_check(
             request, self._publish, topic, may_create=False, is_stored=is_stored
@@ -260,7 +260,7 @@ class KeyHandlers:
         if query.key_base64:
             keys = list(map(_from_base64, keys))
         for_keys = WriteQuery(schema=False, key_schema=query.key_schema)
-        if not (for_keys.parts_with_schema or for_keys.implied_parts(topic, self._has_subject)):
+        if not (for_keys.parts_with_schema or for_keys.implied_parts(self._contract_of(topic))):
             return keys
         records = list(map(RecordToPublish, keys))
         encoded = await self._encoded(Operation.READ, topic, records, for_keys)
@@ -269,7 +269,7 @@ class KeyHandlers:
     async def _encoded(
         self, operation: Operation, topic: str, records: list[RecordToPublish], query: WriteQuery
     ) -> list[RecordToPublish]:
-        implied = query.implied_parts(topic, self._has_subject)
+        implied = query.implied_parts(self._contract_of(topic))
         if not query.parts_with_schema and not implied:
             return records
         # The service checks this too, but only after the work of encoding.

@@ -56,6 +56,12 @@ def frame_of(content: bytes | None, headers: Headers = (), part: Part = "value")
     return _prefixed(content)
 
 
+def key_form(key: bytes) -> int:
+    """Return the schema id with which a key begins, or 0."""
+    frame = _prefixed(key)
+    return 0 if frame is None else int(frame.schema_id)
+
+
 def _prefixed(content: bytes) -> Frame | None:
     if len(content) < _ID_END or content[0]:
         return None

@@ -16,6 +16,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct, field
 
+from ottla.cluster.api.contracts import Decide
+from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
 from ottla.cluster.coordination.scheduling.schedule import SLICE_RECORDS, Schedule
@@ -24,6 +26,7 @@ from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, Metadat
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.requests import Stored, pieces, to_store
+from ottla.model.contract import MURMUR2, NewKey
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -36,16 +39,19 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import KIB, MIB
+from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch
 from ottla.record.builder import Headers
+from ottla.record.key_hash import placement_for
 from ottla.record.records import Record, iterate_records
-from ottla.record.schedule_headers import parse_request
+from ottla.record.schedule_headers import Scheduling, parse_request
 from ottla.record.validation import check_client_batch
 from ottla.replication.leader import PartitionLeader
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.memory import decompression_slots
 from ottla.runtime.scheduler import Work, give_way
+from ottla.schemas.codec.framing import key_form
 from ottla.schemas.required_ids import UnknownSchemaIdError
 
 REQUEST_BYTES_MAX: Final = 7 * MIB
@@ -56,6 +62,9 @@ SMALL_REQUEST_BYTES: Final = 64 * KIB
 
 NEW_TARGET_WAIT_MS: Final = 1_000
 """How long an unknown target is waited for: another broker may have just reported its creation."""
+
+CONTRACT_WAIT_MS: Final = 5_000
+"""How long the first key of a target waits for one of its partitions; then its client retries."""
 
 REJECTED: Final = Event("scheduled.rejected")
 """Logged because many clients show only the error's code."""
@@ -95,6 +104,7 @@ class Intake:
         *,
         pending_max: int,
         write_denial: Callable[[str, Headers], OttlaError | None],
+        decide: Decide,
     ) -> None:
         """``write_denial`` returns why the current caller may not write such a record."""
         self._scheduler = scheduler
@@ -102,6 +112,7 @@ class Intake:
         self._catch_up = catch_up
         self._pending_max = pending_max
         self._write_denial = write_denial
+        self._decide = decide
         self._clock = scheduler.context.log.clock
         self._one_large = asyncio.Lock()
         self._reserved = 0
@@ -170,7 +181,7 @@ class Intake:
         id_prefix = self._scheduler.context.random_bytes().hex().encode()
         for index, record in islice(enumerate(records), skipped, None):
             try:
-                key, value = self._checked(record, b"%s-%d" % (id_prefix, index))
+                key, value = await self._checked(record, b"%s-%d" % (id_prefix, index))
             except (_UnknownTargetError, UnknownSchemaIdError) as error:
                 error.records = {index: str(error)}
                 raise
@@ -185,12 +196,27 @@ class Intake:
             request.count += 1
             await give_way(Work.WRITE)
 
-    def _checked(self, record: Record, new_id: bytes) -> Stored:
+    async def _checked(self, record: Record, new_id: bytes) -> Stored:
         wall_ms = self._clock.wall_ms()
         parsed = parse_request(record.key, record.value, record.headers, wall_ms=wall_ms)
         if (denial := self._write_denial(parsed.topic, record.headers)) is not None:
             raise denial  # first: a caller without access learns nothing about the target
+        if isinstance(parsed, Scheduling) and parsed.key is not None and parsed.partition is None:
+            parsed = replace(
+                parsed, partition=await self._fixed_partition(parsed.topic, parsed.key)
+            )
         return to_store(parsed, self._target, new_id)
+
+    async def _fixed_partition(self, topic: str, key: bytes) -> int | None:
+        """Return a key's partition if the delivery would not find it by the topic's settings."""
+        if self._target(topic).key_hash is not None:
+            return None
+        new_key = NewKey(key_form(key), is_hashed=True)
+        contract = await self._decide(topic, new_key, Deadline(CONTRACT_WAIT_MS))
+        target = self._target(topic)
+        if contract.key_hash in (target.key_hash, MURMUR2):
+            return None
+        return placement_for(topic, contract.key_hash)(key, len(target.has_leader))
 
     def _target(self, topic: str) -> Target:
         target = self._scheduler.context.target_of(topic)

@@ -14,6 +14,7 @@ from ottla.cluster.coordination.coordinator.coordinator_topic import Coordinator
 from ottla.cluster.coordination.scheduling.schedule import Schedule, ScheduleContext
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import SettingsOf
+from ottla.config.contracts import contract_of
 from ottla.coordinator.scheduling.records import Target
 from ottla.metrics.samples import ScheduledSample
 from ottla.model.errors import (
@@ -62,6 +63,7 @@ class Targets:
                 settings.schema_check(name, image),
                 settings.has_key_index,
                 settings.mirror_source,
+                contract_of(image, name).key_hash,
             )
         return self._known[name]
 

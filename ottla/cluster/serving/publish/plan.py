@@ -26,6 +26,7 @@ from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX
 from ottla.record.batch import HEADER_BYTES, RecordBatch
 from ottla.record.builder import PREFIX_BYTES_MAX, BatchBuilder, EncodedRecord, encode_fields
+from ottla.record.key_hash import Placement
 from ottla.record.key_placement import key_rejection
 from ottla.record.validation import RecordCheck, check_batch_size, checked_records
 from ottla.runtime.clock import BrokerClock
@@ -64,6 +65,8 @@ class Plan:
         self._batch_bytes_max = min(BATCH_BYTES_MAX, self._topic_bytes_max)
         self.keyless_partition: int | None = None
         """Chosen for the first record without a key."""
+        self.placement: Placement | None = None
+        """Chosen for the first record with a key."""
         self._is_numbered = bool(publication.publisher)
         self._open: dict[int, Chunk] = {}
         self._unchecked: list[EncodedRecord] = []

@@ -9,14 +9,16 @@ each leader recognises those that it already has (:mod:`ottla.cluster.serving.fo
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from itertools import islice
+from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import CALLER
+from ottla.cluster.api.contracts import Decide
 from ottla.cluster.api.deadline import Deadline
-from ottla.cluster.api.publish import Publication, Published, RecordToPublish
+from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, Publication, Published, RecordToPublish
 from ottla.cluster.api.services import QuotasService
 from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
@@ -29,14 +31,16 @@ from ottla.cluster.serving.publish.targets import Targets
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import caller_names, wait_to_write
 from ottla.model import dead_letters
+from ottla.model.contract import Contract, NewKey
 from ottla.model.errors import InvalidRequestError, RequestTimedOutError
 from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.record.compression import Codec
-from ottla.record.key_hash import partition_for_key
+from ottla.record.key_hash import Placement, placement_for
 from ottla.runtime.busy_time import measured
 from ottla.runtime.clock import BrokerClock
 from ottla.runtime.scheduler import give_way
+from ottla.schemas.codec.framing import Part, key_form
 from ottla.schemas.required_ids import UnknownSchemaIdError
 
 FIRST_SLICE_UNITS: Final = 16
@@ -60,6 +64,15 @@ CHUNK_MEMORY_BYTES: Final = 1_500
 _KEY_BYTES_PER_UNIT: Final = 16
 
 
+class Following(NamedTuple):
+    """What requests need to follow the contracts of their topics."""
+
+    decide: Decide
+    encode: Callable[
+        [str, Iterable[RecordToPublish], Collection[Part]], Awaitable[Iterable[RecordToPublish]]
+    ]
+
+
 class BrokerPublishService:
     """A broker's service for publishing (:class:`~ottla.cluster.api.publish.PublishService`)."""
 
@@ -73,7 +86,10 @@ class BrokerPublishService:
         bytes_max: int,
         catch_up: MetadataCatchUp | None = None,
         count_publisher: Callable[[int], None] = lambda _: None,
+        following: Following | None = None,
     ) -> None:
+        """Without ``following``, only a stored hash applies."""
+        self._following = following
         self._targets = targets
         self._count_publisher = count_publisher
         self._catch_up = catch_up
@@ -123,9 +139,12 @@ class BrokerPublishService:
     async def _plan(self, publication: Publication, deadline: Deadline) -> Plan:
         topic, settings = await self._targets.find(publication)
         await self._wait_for_memory(topic.name, deadline)
-        plan = Plan(publication, topic, settings, self._clock)
-        records = iter(publication.records)
-        is_complete = await self._add_slice(publication, plan, records, FIRST_SLICE_UNITS)
+        contract, given = self._targets.contract(topic.name), publication.records
+        if publication.json_parts and (contract.key_schema_id or contract.value_schema_id):
+            given = await self._encoded(publication, contract)
+        plan, records = Plan(publication, topic, settings, self._clock), iter(given)
+        add_slice = partial(self._add_slice, publication, plan, records, deadline)
+        is_complete = await add_slice(FIRST_SLICE_UNITS)
         if not plan.record_count:
             raise InvalidRequestError("the request has no records; send at least one")
         while not is_complete:
@@ -134,10 +153,32 @@ class BrokerPublishService:
                 is_admitted = self.memory.has_space(topic.name)
                 while is_admitted and not is_complete:
                     await give_way()
-                    is_complete = await self._add_slice(publication, plan, records, SLICE_UNITS)
+                    is_complete = await add_slice(SLICE_UNITS)
         if publication.publisher:
             await self._build_numbered(publication, plan)
         return plan
+
+    async def _encoded(
+        self, publication: Publication, contract: Contract
+    ) -> Iterable[RecordToPublish]:
+        parts = [each for each in publication.json_parts if contract.schema_id_of(each)]
+        if not parts or self._following is None:
+            return publication.records
+        # One more than the limit is enough for the plan to reject the request.
+        records = islice(publication.records, PUBLISH_RECORDS_MAX + 1)
+        return await self._following.encode(publication.topic, records, parts)
+
+    async def _placement(
+        self, publication: Publication, key: bytes, deadline: Deadline
+    ) -> Placement:
+        """The first key of a request decides what is open in the contract."""
+        name, is_hashed = publication.topic, publication.partition is None
+        contract = self._targets.contract(name)
+        if self._following is not None and contract.is_open(is_hashed=is_hashed):
+            contract = await self._following.decide(
+                name, NewKey(key_form(key), is_hashed), deadline
+            )
+        return placement_for(name, contract.key_hash)
 
     async def _wait_for_memory(self, topic: str, deadline: Deadline) -> None:
         if self.memory.has_space(topic):
@@ -152,7 +193,12 @@ class BrokerPublishService:
         )
 
     async def _add_slice(
-        self, publication: Publication, plan: Plan, records: Iterator[RecordToPublish], units: int
+        self,
+        publication: Publication,
+        plan: Plan,
+        records: Iterator[RecordToPublish],
+        deadline: Deadline,
+        units: int,
     ) -> bool:
         """Add records for about ``units`` of work; return whether they were the last."""
         count = publication.partition_count or len(plan.topic.partitions)
@@ -161,18 +207,20 @@ class BrokerPublishService:
             if has_dead_letters:
                 self._targets.check_record(plan.topic.name, record)
             key, partition = record.key, publication.partition
+            if key is not None and plan.placement is None:
+                plan.placement = await self._placement(publication, key, deadline)
             if partition is not None:
                 pass
-            elif key is None:
+            elif key is None or (placement := plan.placement) is None:
                 if (partition := plan.keyless_partition) is None:
                     partition = plan.keyless_partition = choose_keyless_partition(
                         publication, plan.topic, wall_ms=plan.wall_ms
                     )
             elif len(key) <= INLINE_KEY_BYTES_MAX:
-                partition = partition_for_key(key, count)
+                partition = placement(key, count)
                 units -= len(key) // _KEY_BYTES_PER_UNIT
             else:
-                partition = await asyncio.to_thread(partition_for_key, key, count)
+                partition = await asyncio.to_thread(placement, key, count)
             units -= plan.add(record, partition)
             if units <= 0:
                 break

@@ -11,7 +11,9 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import ClusterService
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.config.contracts import contract_of
 from ottla.model.acls import Operation, Resource, ResourceType
+from ottla.model.contract import Contract
 from ottla.model.errors import (
     InvalidTopicError,
     OttlaError,
@@ -41,7 +43,9 @@ class Targets:
         self._cluster = cluster
         self._settings_of = settings_of
         self._settings: dict[str, PartitionSettings] = {}
+        self._contracts: dict[str, Contract] = {}
         metadata.subscribe(lambda _: self._settings.clear())
+        metadata.subscribe(lambda _: self._contracts.clear())
 
     async def find(self, publication: Publication) -> tuple[TopicImage, PartitionSettings]:
         """Return the topic, which has the partitions that the request names, and its settings."""
@@ -65,6 +69,12 @@ class Targets:
         if topic.name not in self._settings:
             self._settings[topic.name] = self._settings_of(topic.configs, self._metadata.image)
         return self._settings[topic.name]
+
+    def contract(self, name: str) -> Contract:
+        """Return the stored contract of a topic of the current image."""
+        if name not in self._contracts:
+            self._contracts[name] = contract_of(self._metadata.image, name)
+        return self._contracts[name]
 
     def check_record(self, topic: str, record: RecordToPublish) -> None:
         """Raise if the record's headers need a right that the caller lacks."""

@@ -24,6 +24,7 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import MetadataChange, TopicDescription
 from ottla.cluster.serving.services.replica_description import WhyOffline, described_elsewhere
+from ottla.config.contracts import contract_of
 from ottla.config.quoted_keys import has_plain_keys
 from ottla.config.topic_settings import QUOTED_KEYS
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
@@ -145,12 +146,16 @@ def _shown(image: ClusterImage) -> tuple[object, ...]:
 
 def _changed_topics(before: ClusterImage, now: ClusterImage) -> set[str]:
     """Return the topics that are new, gone, or look different to a client."""
+    names = set(changed_keys(before.topics, now.topics))
+    subjects = changed_keys(before.registry.subjects, now.registry.subjects)
+    names.update(name for each in subjects if (name := each.rpartition("-")[0]) in now.topics)
     return {
         name
-        for name in changed_keys(before.topics, now.topics)
+        for name in names
         if name not in before.topics
         or name not in now.topics
         or not _look_alike(before.topics[name], now.topics[name])
+        or contract_of(before, name) != contract_of(now, name)
     }
 
 
@@ -183,4 +188,5 @@ def _described(
         ],
         max_message_bytes(topic, image),
         has_plain_keys(topic.configs, image.metadata_level),
+        None if name in INTERNAL_TOPICS else contract_of(image, name),
     )

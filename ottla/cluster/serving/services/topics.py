@@ -28,6 +28,7 @@ from ottla.cluster.serving.services.replica_description import (
     ReplicaDescription,
     described_elsewhere,
 )
+from ottla.config.contracts import contract_of
 from ottla.config.protection import check_deletion_enabled
 from ottla.config.quoted_keys import has_plain_keys
 from ottla.controller.requests import (
@@ -181,6 +182,7 @@ class BrokerTopicsService:
             Computed(len(topic.partitions), partial(self._describe_partition, topic)),
             self._hosted.max_message_bytes(topic, image),
             has_plain_keys(topic.configs, image.metadata_level),
+            None if name in INTERNAL_TOPICS else contract_of(image, name),
         )
 
     def _describe_partition(self, topic: TopicImage, partition: int) -> PartitionDescription:
