@@ -206,7 +206,7 @@ class ArchiveWriter:
                     epochs.append(ArchivedEpoch(LeaderEpoch(header.partition_leader_epoch), first))
             content = b"".join(batch.view for batch in run)
             writer.add(memoryview(content), run[-1].header.next_offset)
-            chunks = [put(*each) for each in gathered.take(writer, names, wall_ms=time_ms)]
+            chunks = [put(*each) for each in gathered.take(writer, names, arrived_ms=time_ms)]
             root = appended(root, chunks, seal)
             advance(records_in(run), len(content))
         erasure_count = len(self._selection.metadata.image.erasures)

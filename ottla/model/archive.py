@@ -43,7 +43,7 @@ class ArchiveEntry(Struct, frozen=True, kw_only=True):
     first_record_ms: int
     """The time of the record at ``start_offset``; -1 if no stored batch begins with one there."""
     newest_ms: int
-    """For retention: ``max_timestamp_ms``, or the time of the upload if no record has one."""
+    """For retention: when its last record had arrived. Up to 0.8.0, this was its timestamp."""
 
     @property
     def offsets(self) -> range:

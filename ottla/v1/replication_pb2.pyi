@@ -66,7 +66,7 @@ class FollowerIdentity(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., broker_id: _Optional[int] = ..., broker_epoch: _Optional[int] = ...) -> None: ...
 
 class FollowPartition(_message.Message):
-    __slots__ = ("handle", "generation", "topic_id", "partition", "leader_epoch", "fetch_offset", "last_fetched_epoch", "durable_end_offset", "catching_up", "log_start_offset")
+    __slots__ = ("handle", "generation", "topic_id", "partition", "leader_epoch", "fetch_offset", "last_fetched_epoch", "durable_end_offset", "catching_up", "log_start_offset", "reads_arrivals")
     HANDLE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
@@ -77,6 +77,7 @@ class FollowPartition(_message.Message):
     DURABLE_END_OFFSET_FIELD_NUMBER: _ClassVar[int]
     CATCHING_UP_FIELD_NUMBER: _ClassVar[int]
     LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    READS_ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     handle: int
     generation: int
     topic_id: bytes
@@ -87,7 +88,8 @@ class FollowPartition(_message.Message):
     durable_end_offset: int
     catching_up: bool
     log_start_offset: int
-    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., last_fetched_epoch: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., catching_up: _Optional[bool] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
+    reads_arrivals: bool
+    def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., partition: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., fetch_offset: _Optional[int] = ..., last_fetched_epoch: _Optional[int] = ..., durable_end_offset: _Optional[int] = ..., catching_up: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., reads_arrivals: _Optional[bool] = ...) -> None: ...
 
 class FollowAcknowledgement(_message.Message):
     __slots__ = ("handle", "generation", "end_offset", "log_start_offset")
@@ -102,16 +104,30 @@ class FollowAcknowledgement(_message.Message):
     def __init__(self, handle: _Optional[int] = ..., generation: _Optional[int] = ..., end_offset: _Optional[int] = ..., log_start_offset: _Optional[int] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
-    __slots__ = ("partitions", "packed", "round", "probe")
+    __slots__ = ("partitions", "packed", "round", "probe", "arrivals")
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
     ROUND_FIELD_NUMBER: _ClassVar[int]
     PROBE_FIELD_NUMBER: _ClassVar[int]
+    ARRIVALS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FollowedPartition]
     packed: bytes
     round: bytes
     probe: int
-    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ..., probe: _Optional[int] = ...) -> None: ...
+    arrivals: FollowedArrivals
+    def __init__(self, partitions: _Optional[_Iterable[_Union[FollowedPartition, _Mapping]]] = ..., packed: _Optional[bytes] = ..., round: _Optional[bytes] = ..., probe: _Optional[int] = ..., arrivals: _Optional[_Union[FollowedArrivals, _Mapping]] = ...) -> None: ...
+
+class FollowedArrivals(_message.Message):
+    __slots__ = ("handle", "leader_epoch", "end_offsets", "times_ms")
+    HANDLE_FIELD_NUMBER: _ClassVar[int]
+    LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    END_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    TIMES_MS_FIELD_NUMBER: _ClassVar[int]
+    handle: int
+    leader_epoch: int
+    end_offsets: _containers.RepeatedScalarFieldContainer[int]
+    times_ms: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, handle: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., end_offsets: _Optional[_Iterable[int]] = ..., times_ms: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class FollowedPartition(_message.Message):
     __slots__ = ("handle", "generation", "error", "diverging", "records", "high_watermark", "log_start_offset", "rest_bytes", "replicated_offset", "retained_from_offset", "producer_snapshot", "earlier_batches")

@@ -94,17 +94,19 @@ def test_retention_by_size_deletes_the_oldest_segments_and_their_files(
     eventually(lambda: topic.segment_files == [segment(3), segment(4), segment(5)])
 
 
-def test_retention_by_time_deletes_what_is_older_than_its_newest_record(
+def test_retention_by_time_counts_from_the_arrival_of_old_records(
     broker: BrokerProcess, admin: Admin
 ) -> None:
+    daily = Topic(broker, admin, "daily", retention_ms=str(DAY_MS))
     topic = Topic(broker, admin, "by-time")
-    topic.fill(3, age_ms=6 * DAY_MS)
-    topic.fill(2)
+    daily.fill(3, age_ms=30 * DAY_MS)
+    topic.fill(3, age_ms=30 * DAY_MS)
 
-    topic.alter("retention.ms", str(DAY_MS))
+    topic.alter("retention.ms", "1000")
 
-    eventually(lambda: topic.offsets == (3, 5))
-    eventually(lambda: topic.segment_files == [segment(3), segment(4)])
+    eventually(lambda: topic.offsets == (3, 3))
+    eventually(lambda: topic.segment_files == [segment(3)])
+    assert daily.offsets == (0, 3)
 
 
 def test_age_rolls_a_segment_so_that_retention_can_take_it(

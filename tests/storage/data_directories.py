@@ -53,7 +53,7 @@ def batches(count: int = 1, *, size: int = 100, timestamp_ms: int = WALL_MS) -> 
 def append(log: PartitionLog, count: int = 1, *, age_ms: int = 0, size: int = 100) -> None:
     """Append records, one append each, so that segments roll between them."""
     for batch in batches(count, timestamp_ms=WALL_MS - age_ms, size=size):
-        log.append([batch], leader_epoch=LeaderEpoch(0), now_ms=WALL_MS)
+        log.append([batch], leader_epoch=LeaderEpoch(0), now_ms=WALL_MS - age_ms)
 
 
 def stop(manager: LogManager, *, epoch: int | None = 3, **high_watermarks: int) -> None:

@@ -94,7 +94,7 @@ def chunk_of(log, *, without=()):
         gathered, range(end_offset), leaves_out=lambda header: header.base_offset in without
     )
     writer.add(memoryview(b"".join(each.view for each in log)), end_offset)
-    return next(gathered.take(writer, ObjectNames(1, 0, "u"), wall_ms=0))
+    return next(gathered.take(writer, ObjectNames(1, 0, "u"), arrived_ms=0))
 
 
 def test_consecutive_batches_are_stored_as_one_buffer_around_one_that_is_left_out():

@@ -19,26 +19,27 @@ def written(batches, offsets, **options):
     writer = ChunkWriter(gathered, offsets, **options)
     log = placed(batches)
     writer.add(memoryview(b"".join(each.view for each in log)), log[-1].header.next_offset)
-    ((chunk, _),) = gathered.take(writer, ObjectNames(1, 0, "u"), wall_ms=99)
+    ((chunk, _),) = gathered.take(writer, ObjectNames(1, 0, "u"), arrived_ms=99)
     return chunk, writer
 
 
 @pytest.mark.parametrize(
-    ("batches", "first_ms", "newest_ms"),
+    ("batches", "first_ms", "largest_ms"),
     [
         ([data(5, 7)], 5, 7),
         ([with_log_append_time(data(5, 7), now_ms=9)], 9, 9),
         ([marker(5, 1), data(7)], -1, 7),
         ([gap(0, 1, leader_epoch=0), data(7)], -1, 7),
-        ([data(-1, -1)], -1, 99),
+        ([data(-1, -1)], -1, -1),
     ],
 )
 def test_chunk_has_the_time_of_its_first_offset_only_if_a_record_is_there(
-    batches, first_ms, newest_ms
+    batches, first_ms, largest_ms
 ):
     chunk, _ = written(batches, range(2))
 
-    assert (chunk.first_record_ms, chunk.newest_ms, chunk.height) == (first_ms, newest_ms, 0)
+    assert (chunk.first_record_ms, chunk.max_timestamp_ms) == (first_ms, largest_ms)
+    assert (chunk.newest_ms, chunk.height) == (99, 0)
 
 
 def test_writer_stops_at_its_range_and_counts_old_and_new_records_apart():
@@ -90,7 +91,8 @@ async def test_lookups_end_exactly_at_the_bounds_of_a_page():
     ]
     limits = (2, 0), (3, 0), (0, 1)
     assert [
-        await first_kept(page, load, expired_before_ms=ms, excess_bytes=size) for ms, size in limits
+        await first_kept(page, load, now_ms=99, expired_before_ms=ms, excess_bytes=size)
+        for ms, size in limits
     ] == [2, 4, 4]
 
 

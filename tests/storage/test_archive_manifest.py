@@ -116,7 +116,9 @@ def test_manifest_agrees_with_a_list_of_its_chunks_and_leaves_no_garbage(data):
             for each in expected
             if each.end_offset > first and each.max_timestamp_ms >= time_ms
         ]
-        kept = await first_kept(root, load, expired_before_ms=time_ms, excess_bytes=excess_bytes)
+        kept = await first_kept(
+            root, load, now_ms=24, expired_before_ms=time_ms, excess_bytes=excess_bytes
+        )
         for each in expected:
             if each.newest_ms >= time_ms and each.size_bytes > excess_bytes:
                 assert kept == each.start_offset
@@ -172,7 +174,7 @@ class Huge(Stored):
         """Upload a gigabyte, and expire one."""
         archive, first = self.archive, self.archive.end_offset // self.OFFSETS
         start = await first_kept(
-            archive.manifest, self.load, expired_before_ms=-1, excess_bytes=1024 * MIB
+            archive.manifest, self.load, now_ms=0, expired_before_ms=-1, excess_bytes=1024 * MIB
         )
         await self.change([self.tree(first + n, 0) for n in range(128)], start_offset=start)
 

@@ -32,22 +32,6 @@ def log_files(disk: SimulatedDisk) -> list[str]:
     return [name for name in disk.list(DATA / "web-0") if ".log" in name]
 
 
-def test_records_without_timestamps_leave_by_when_their_files_were_written(
-    disk: SimulatedDisk,
-) -> None:
-    manager = started(disk)
-    log = manager.create(WEB, TOPIC, LogConfig(retention_ms=500), wall_ms=WALL_MS)
-    append(log, 10, age_ms=WALL_MS + 1)
-
-    disk.modified_at_ms = WALL_MS - 500
-    young = retain(manager, high_watermark=10)
-    disk.modified_at_ms = WALL_MS - 501
-    old = retain(manager, high_watermark=10)
-
-    assert (young, old) == (0, 1)
-    assert log.log_start_offset == 10
-
-
 def test_old_segments_leave_the_log_at_once_and_the_disk_after_the_delay(
     disk: SimulatedDisk,
 ) -> None:

@@ -18,10 +18,10 @@ from ottla.storage.log.retention import (
 NOW_MS = 1_000_000
 
 
-def segments(*ages_ms: int | None, size: int = 100) -> list[SegmentSummary]:
+def segments(*ages_ms: int, size: int = 100) -> list[SegmentSummary]:
     """Segments of 100 records each, oldest first, whose newest records have these ages."""
     return [
-        SegmentSummary(100 * n, 100 * n + 100, size, -1 if age is None else NOW_MS - age)
+        SegmentSummary(100 * n, 100 * n + 100, size, NOW_MS - age, NOW_MS - age)
         for n, age in enumerate(ages_ms)
     ]
 
@@ -73,22 +73,6 @@ def test_young_segment_keeps_the_old_ones_behind_it() -> None:
 
 def test_segment_of_the_future_stays() -> None:
     assert deleted(segments(-500), retention_ms=100) == []
-
-
-def test_segment_without_timestamps_is_as_old_as_the_next_that_has_one() -> None:
-    assert deleted(segments(None, None, 500), retention_ms=100) == [
-        (0, Reason.TIME),
-        (100, Reason.TIME),
-        (200, Reason.TIME),
-    ]
-
-
-def test_segment_without_timestamps_stays_if_the_next_is_young() -> None:
-    assert deleted(segments(None, 50), retention_ms=100) == []
-
-
-def test_segments_without_any_timestamps_have_no_age() -> None:
-    assert deleted(segments(None, None), retention_ms=0) == []
 
 
 # --- Size -------------------------------------------------------------------------------------
@@ -149,18 +133,8 @@ def test_what_goes_by_time_counts_no_more_towards_the_size() -> None:
     assert found == [(0, Reason.TIME)]
 
 
-@pytest.mark.parametrize(
-    ("timestamp_ms", "expired"),
-    [(NOW_MS - 101, True), (NOW_MS - 100, False), (-1, False), (NOW_MS + 5, False)],
-)
-def test_active_segment_is_expired_when_its_newest_record_is(
-    timestamp_ms: int, *, expired: bool
-) -> None:
-    assert is_expired(timestamp_ms, RetentionRules(100, UNLIMITED), now_ms=NOW_MS) == expired
-
-
 def test_nothing_expires_without_a_limit() -> None:
-    assert not is_expired(0, RetentionRules(UNLIMITED, 0), now_ms=1 << 60)
+    assert not is_expired(*segments(500), RetentionRules(UNLIMITED, 0), now_ms=1 << 60)
 
 
 @given(
@@ -173,7 +147,7 @@ def test_what_is_left_satisfies_every_limit_or_is_kept_by_a_segment_that_may_not
     shapes: list[tuple[int, int | None]], retention_ms: int, retention_bytes: int, active: int
 ) -> None:
     closed = [
-        SegmentSummary(n, n + 1, size, -1 if age is None else NOW_MS - age)
+        SegmentSummary(n, n + 1, size, -1 if age is None else NOW_MS - age, NOW_MS - 500)
         for n, (size, age) in enumerate(shapes)
     ]
     found = deleted(

@@ -27,6 +27,7 @@ def with_young_batch(*, young_ms, closed, truncated, value_bytes=500):
 def restart(world, *, truncated):
     world.log.close()
     world.checkpoint()
+    world.disk.modified_at_ms = OLD_MS  # so only a timestamp can keep a record
     for suffix, size_bytes in truncated.items():
         world.disk.open(world.file(0, suffix)).truncate(size_bytes)
     world.log = world.open(clean=True)

@@ -1,7 +1,7 @@
 """``NothingGoesEarly``: what a replica deletes is due, by the true time and the topic's settings.
 
 The settings are those that the scenario has requested, and Kafka's defaults; a broker's own count
-for nothing. A record is as old as the later of its producer's and its broker's timestamps.
+for nothing. A record is as old as the latest of its timestamps and the start of the run.
 :mod:`.archives` applies the same to archived records, :mod:`.lifetime_clients` to offsets and
 transactions, and :mod:`.backlogs` to jobs.
 """
@@ -49,6 +49,7 @@ def check_expired(world: World, batches: Sequence[RecordBatch], kept_ms: float, 
         age_ms = true_ms(world) - max(
             0 if is_stamped else header.base_timestamp, header.max_timestamp
         )
+        age_ms = min(age_ms, world.now_ms)  # It has not arrived before the run began.
         if age_ms + deletion_tolerance_ms(world) < kept_ms:
             raise Violation(
                 "NothingGoesEarly",

@@ -26,6 +26,7 @@ from ottla.simulation.checks.true_time import may_have_stamped_ahead
 from ottla.simulation.machines.node import BrokerProcess
 from ottla.simulation.workloads.clients.applications import CoroutineClient
 from ottla.simulation.workloads.clients.lifetime_clients import (
+    HISTORY,
     POSTPONED_LOCK_MS,
     AbandonedTransactions,
     DormantGroups,
@@ -65,6 +66,7 @@ _SHORT_LIVED: Final[Mapping[str, Mapping[str, str]]] = {
 }
 _LONG_LIVED: Final[Mapping[str, Mapping[str, str]]] = {
     "weekly": {},
+    HISTORY: {},
     "stamped": {"retention.ms": "600000", "message.timestamp.type": "LogAppendTime"},
     "events": {"key.index": "true"},
     "results": {"key.index": "true", "retention.ms": "600000"},

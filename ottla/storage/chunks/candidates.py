@@ -15,6 +15,7 @@ from ottla.record.batch import BatchHeader, crc_matches
 from ottla.record.checksum import crc32c
 from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, first_record_ms
+from ottla.storage.chunks.names import arrival_of
 
 
 class Candidate(Struct, frozen=True, kw_only=True):
@@ -68,6 +69,8 @@ def examine(
     start_offset = named_offset
     if first is not None and not first.base_offset <= named_offset < first.next_offset:
         start_offset = first.base_offset
+    if (arrived_ms := arrival_of(name)) is None:
+        arrived_ms = wall_ms if max_timestamp_ms == NO_TIMESTAMP_MS else max_timestamp_ms
     entry = ArchiveEntry(
         name=name,
         size_bytes=len(content),
@@ -79,7 +82,7 @@ def examine(
         chunk_bytes=len(content),
         max_timestamp_ms=max_timestamp_ms,
         first_record_ms=first_record_ms(first, start_offset),
-        newest_ms=wall_ms if max_timestamp_ms == NO_TIMESTAMP_MS else max_timestamp_ms,
+        newest_ms=arrived_ms,
     )
     return Candidate(
         entry=entry,

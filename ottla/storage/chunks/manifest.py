@@ -21,6 +21,7 @@ from typing import Final
 import msgspec
 
 from ottla.model.archive import ArchiveEntry
+from ottla.model.retention import aged_from_ms
 from ottla.record.checksum import crc32c
 
 PAGE_ENTRIES: Final = 64
@@ -138,12 +139,13 @@ async def covering(entry: ArchiveEntry, offsets: range, load: Load) -> AsyncIter
 
 
 async def first_kept(
-    entry: ArchiveEntry, load: Load, *, expired_before_ms: int, excess_bytes: int
+    entry: ArchiveEntry, load: Load, *, now_ms: int, expired_before_ms: int, excess_bytes: int
 ) -> int:
     """Return the offset after the leading chunks that are too old, or that fit into the excess."""
 
     def may_go(each: ArchiveEntry) -> bool:
-        return each.newest_ms < expired_before_ms or each.chunk_bytes <= excess_bytes
+        since_ms = aged_from_ms(each.newest_ms, each.max_timestamp_ms, now_ms=now_ms)
+        return since_ms < expired_before_ms or each.chunk_bytes <= excess_bytes
 
     offset, waiting = entry.start_offset, [entry]
     while waiting:

@@ -4,7 +4,7 @@
 
     PREFIX/identity
     PREFIX/claims/CLAIM
-    PREFIX/TOPIC-ID/PARTITION/FOLDER/OFFSET-VERSION-EPOCH-UNIQUE-N.log        a chunk
+    PREFIX/TOPIC-ID/PARTITION/FOLDER/OFFSET-VERSION-EPOCH-UNIQUE-N.TIME.log   a chunk
     PREFIX/TOPIC-ID/PARTITION/FOLDER/OFFSET-VERSION-EPOCH-UNIQUE-N.page       a page of a manifest
     PREFIX/TOPIC-ID/PARTITION/kept/VERSION-EPOCH-UNIQUE[-N]     these objects are not garbage
     PREFIX/TOPIC-ID/kept                                        nor is this unknown topic
@@ -13,6 +13,9 @@ An object is written for one version of its partition's archive, by the leader o
 name is used twice. Only that version's manifest can introduce it. So garbage is recognised without
 a clock: once the version or a later epoch is committed, an object that the manifest does not name
 will never be named. Folders keep each listing short.
+
+``TIME`` is when the chunk's last record had arrived; it is absent up to 0.8.0. That is the only
+part of a chunk's entry that its content lacks, so a lost page can be rebuilt exactly.
 """
 
 from __future__ import annotations
@@ -34,6 +37,7 @@ UNDECIDED: Final = ".undecided"
 """The endings of placeholders: entries that have no object."""
 
 _NAME: Final = re.compile(r"[0-9]+/([0-9]{20})-([0-9]+)-([0-9]+)-")
+_ARRIVAL: Final = re.compile(r"\.(-?[0-9]{1,19})\.log$")
 
 
 def identity_name(prefix: str) -> str:
@@ -75,6 +79,10 @@ class ObjectNames:
         """Return a new name, within the partition's directory."""
         return f"{self._folder}/{start_offset:020}-{self._attempt}-{next(self._serials)}.{suffix}"
 
+    def next_chunk(self, start_offset: int, arrived_ms: int) -> str:
+        """Return a new name for a chunk whose records had arrived by that time."""
+        return self.next(start_offset, f"{arrived_ms}.log")
+
 
 class ParsedName(NamedTuple):
     """What the name of a chunk or page tells."""
@@ -88,6 +96,12 @@ def parse_name(name: str) -> ParsedName | None:
     """Parse a name within a partition's directory; ``None`` if the archive did not write it."""
     found = _NAME.match(name)
     return None if found is None else ParsedName(*map(int, found.groups()))
+
+
+def arrival_of(name: str) -> int | None:
+    """Return the ``TIME`` of a chunk, if its name has one."""
+    found = _ARRIVAL.search(name)
+    return None if found is None else int(found[1])
 
 
 def marker_of(name: str) -> str:

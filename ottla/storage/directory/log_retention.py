@@ -11,6 +11,7 @@ for the disk. The other operations may run on other threads, each on one thread 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
 from typing import Final
@@ -18,10 +19,12 @@ from typing import Final
 from ottla.model.errors import StorageError
 from ottla.model.ids import (
     Offset,
+    TopicId,
     TopicPartition,
 )
 from ottla.runtime.file_errors import NO_ROOM
 from ottla.runtime.files import FileSystem
+from ottla.storage.directory.arrival_checkpoint import read_arrivals, write_arrivals
 from ottla.storage.directory.checkpoints import (
     DirectoryCheckpoints,
 )
@@ -60,6 +63,38 @@ class LogRetention:
         self._checkpoints = checkpoints
         self._file_system = file_system
         self.removals: Final = LogRemovals()
+        self._has_new_arrivals = False
+
+    def load_arrivals(self, topic_ids: Mapping[TopicPartition, TopicId]) -> None:
+        """Give the logs that were just opened their stored arrival times."""
+        stored = read_arrivals(self._directory, file_system=self._file_system)
+        for name, log in self._logs.items():
+            if name in topic_ids:
+                log.arrivals.replace(stored.get((topic_ids[name], name.partition), ()))
+                log.arrivals.truncate_to(log.log_end_offset)
+
+    def note_arrivals(
+        self, high_watermarks: Mapping[TopicPartition, Offset], *, wall_ms: int
+    ) -> None:
+        """Mark when the committed records have arrived. On the thread on which logs are cut."""
+        for name, log in list(self._logs.items()):
+            if name in high_watermarks and log.failure is None:
+                committed = range(log.log_start_offset, high_watermarks[name])
+                with suppress(OSError):  # A segment has just been deleted, or a plan reports it.
+                    self._has_new_arrivals |= log.arrivals.update(
+                        log.segments.all, committed, log.leader_epochs.epoch_at, wall_ms=wall_ms
+                    )
+
+    def store_arrivals(self, topic_ids: Mapping[TopicPartition, TopicId]) -> None:
+        """Write the arrival times down, if they have changed. Raises :exc:`OSError`."""
+        if self._has_new_arrivals:
+            marks = {
+                (topic_id, name.partition): log.arrivals.marks
+                for name, log in list(self._logs.items())
+                if (topic_id := topic_ids.get(name)) is not None
+            }
+            write_arrivals(self._directory, marks, file_system=self._file_system)
+            self._has_new_arrivals = False
 
     def plan(
         self,

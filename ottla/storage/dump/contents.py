@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Final
 
 from ottla.runtime.files import FileSystem
+from ottla.storage.directory import arrival_checkpoint
 from ottla.storage.directory.checkpoints import (
     CLEAN_SHUTDOWN_FILE,
     HIGH_WATERMARK_FILE,
@@ -152,6 +153,7 @@ _CHECKS: Final[dict[str, Callable[[bytes], object]]] = {
     RECOVERY_POINT_FILE: decode_offsets,
     LOG_START_OFFSET_FILE: decode_offsets,
     HIGH_WATERMARK_FILE: decode_offsets,
+    arrival_checkpoint.FILE_NAME: arrival_checkpoint.decode_arrivals,
     CUT_MARK_FILE: decode_truncation_mark,
     LOSS_MARK_FILE: decode_loss_mark,
 }

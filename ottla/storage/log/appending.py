@@ -137,6 +137,7 @@ def _record(
         state.unwritten_from = offset
     if not position:
         segment.first_written_ms = now_ms
+    segment.last_written_ms = now_ms
     for batch in batches:
         header = batch.header
         next_offset, size_bytes = Offset(offset + header.last_offset_delta + 1), batch.view.nbytes

@@ -11,7 +11,7 @@ from __future__ import annotations
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import Offset
 from ottla.storage.log.log import PartitionLog
-from ottla.storage.log.retention import UNLIMITED, RetentionRules, is_expired
+from ottla.storage.log.retention import UNLIMITED, RetentionRules
 from ottla.storage.segment.reader import trusting_index_first
 
 
@@ -48,15 +48,15 @@ def _by_size(log: PartitionLog, rules: RetentionRules) -> int:
 def _by_age(log: PartitionLog, rules: RetentionRules, start_offset: int, wall_ms: int) -> int:
     """Return the first record that has not expired in the segment at ``start_offset``."""
     segment = log.segments.from_offset(start_offset)[0]
-    extent = segment.extent
-    # Records without timestamps do not show their age.
-    if not extent.size_bytes or not is_expired(segment.oldest_ms(), rules, now_ms=wall_ms):
+    if rules.retention_ms == UNLIMITED or not segment.extent.size_bytes:
         return 0
-    end_offset = Offset(min(extent.next_offset, log.log_end_offset))
+    since_ms = wall_ms - rules.retention_ms
+    arrived_end = log.arrivals.end_before(since_ms, start_offset=start_offset)
+    end_offset = Offset(min(arrived_end, segment.extent.next_offset, log.log_end_offset))
+    if end_offset <= start_offset:
+        return 0
     try:
-        found = log.offset_for_timestamp(
-            wall_ms - rules.retention_ms, start_offset=start_offset, end_offset=end_offset
-        )
+        found = log.offset_for_timestamp(since_ms, start_offset=start_offset, end_offset=end_offset)
     except CorruptMessageError, InvalidRecordError:
         return 0
     return end_offset if found is None else found.offset

@@ -15,21 +15,19 @@ log cannot be truncated to before its start.
     may be deleted  time     size       |
     kept                                [200 .. 299][300 .. active
 
-A record's age comes from its timestamp (KIP-32), not from the file's modification time: a copied or
-restored log keeps its age, and records that are imported late expire early. The modification time
-is used only for a segment whose records have no timestamps. If that time is unknown too, the
-segment takes the age of the next segment that has one.
+A record's age counts from its arrival (:mod:`ottla.storage.log.arrivals`), or from its timestamp if
+that is later; :func:`ottla.model.retention.aged_from_ms` has the rule.
 
 Where space is wanted soon, :mod:`ottla.storage.log.exact_retention` goes further.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from ottla.model.ids import NO_TIMESTAMP_MS
+from ottla.model.retention import aged_from_ms
 
 UNLIMITED = -1
 """``retention.ms`` and ``retention.bytes`` that keep everything."""
@@ -43,7 +41,9 @@ class SegmentSummary(NamedTuple):
     """The exclusive end: where the next segment begins."""
     size_bytes: int
     largest_timestamp_ms: int
-    """If no record has one, when it was last written, or ``NO_TIMESTAMP_MS``."""
+    """``NO_TIMESTAMP_MS`` if no record has one."""
+    arrived_ms: int
+    """When its last record had arrived."""
 
 
 class Reason(Enum):
@@ -82,13 +82,13 @@ def deletable_segments(
     """Return the closed segments, given oldest first, that may go; ``now_ms`` is wall time."""
     size_bytes = active_size_bytes + sum(segment.size_bytes for segment in closed)
     deletable: list[Deletable] = []
-    for segment, timestamp_ms in zip(closed, _timestamps(closed), strict=True):
+    for segment in closed:
         rest_bytes = size_bytes - segment.size_bytes
         if segment.next_offset > high_watermark:
             break
         if segment.next_offset <= log_start_offset:
             reason = Reason.START
-        elif is_expired(timestamp_ms, rules, now_ms=now_ms):
+        elif is_expired(segment, rules, now_ms=now_ms):
             reason = Reason.TIME
         elif rules.retention_bytes != UNLIMITED and rest_bytes >= rules.retention_bytes:
             reason = Reason.SIZE
@@ -99,24 +99,10 @@ def deletable_segments(
     return deletable
 
 
-def is_expired(largest_timestamp_ms: int, rules: RetentionRules, *, now_ms: int) -> bool:
-    """Whether records up to this timestamp are all too old; not if they have none.
+def is_expired(segment: SegmentSummary, rules: RetentionRules, *, now_ms: int) -> bool:
+    """Whether all records of the segment are too old.
 
     An active segment of which this is true is rolled, so that it can go as a closed one.
     """
-    return (
-        rules.retention_ms != UNLIMITED
-        and largest_timestamp_ms != NO_TIMESTAMP_MS
-        and now_ms - largest_timestamp_ms > rules.retention_ms
-    )
-
-
-def _timestamps(closed: Iterable[SegmentSummary]) -> list[int]:
-    """The largest timestamp of each, or else of the next that has one."""
-    timestamps: list[int] = []
-    following = NO_TIMESTAMP_MS
-    for segment in reversed(list(closed)):
-        if segment.largest_timestamp_ms != NO_TIMESTAMP_MS:
-            following = segment.largest_timestamp_ms
-        timestamps.append(following)
-    return timestamps[::-1]
+    since_ms = aged_from_ms(segment.arrived_ms, segment.largest_timestamp_ms, now_ms=now_ms)
+    return rules.retention_ms != UNLIMITED and now_ms - since_ms > rules.retention_ms

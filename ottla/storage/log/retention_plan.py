@@ -6,9 +6,9 @@ runs on that thread and does not wait. Anything that has changed in between is c
 An active segment takes two plans. The first rolls it and hides its records; the second removes it,
 once the name of the new segment is synced (:mod:`ottla.storage.log.removal`).
 
-A segment's age comes from its time index. If that was read from the disk, it may have lost its end,
-so the batches after its last entry are checked before the segment expires. These are few, unless
-the timestamps are out of order; then the check can take several plans.
+A segment's age also depends on its time index. If that was read from the disk, it may have lost its
+end, so the batches after its last entry are checked before the segment expires. These are few,
+unless the timestamps are out of order; then the check can take several plans.
 """
 
 from __future__ import annotations
@@ -131,8 +131,7 @@ def _deletable(log: PartitionLog, high_watermark: Offset, wall_ms: int) -> list[
     active = log.active_segment()
     active_size_bytes = active.size_bytes
     if active_size_bytes and (
-        active.next_offset <= log.log_start_offset
-        or is_expired(active.largest_timestamp_ms, rules, now_ms=wall_ms)
+        active.next_offset <= log.log_start_offset or is_expired(active, rules, now_ms=wall_ms)
     ):
         # It will be rolled, and goes as a closed one.
         segments.append(active)

@@ -20,6 +20,7 @@ from ottla.runtime.files import Buffer, FileSystem
 from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.io_errors import storage_error
 from ottla.storage.locks import ReadLock
+from ottla.storage.log.arrivals import Arrivals
 from ottla.storage.log.durability import Durability
 from ottla.storage.log.erasure_note import ErasureNote
 from ottla.storage.log.leader_epochs import LeaderEpochs
@@ -88,6 +89,7 @@ class LogState:
     """The segment that is being split; see :mod:`ottla.storage.log.splitting`."""
     splits: int = 0
     """How often a split has shortened a segment."""
+    arrivals: Arrivals = field(default_factory=Arrivals)
     read_lock: ReadLock = field(default_factory=ReadLock)
     damage_found: Callable[[DamagedLogError], None] = lambda _error: None
     """Called when a write has found a bad sector; the write itself succeeds."""

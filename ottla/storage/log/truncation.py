@@ -94,6 +94,7 @@ def start_at(
     settle(state, now_ms=now_ms)
     # A crash in the midst of it may leave any number of the old segments, or none.
     _note_truncation(state, end_offset=offset, believed_end=0)
+    state.arrivals.replace(())
     try:
         return _begin_anew(state, offset, producers, now_ms=now_ms)
     except OSError as error:
@@ -115,6 +116,7 @@ def _cut_end(
     state: LogState, segment: Segment, *, end_offset: int, position: int
 ) -> RemovedSegments:
     state.log_end_offset = Offset(end_offset)
+    state.arrivals.truncate_to(end_offset)
     state.log_start_offset = min(state.log_start_offset, state.log_end_offset)
     state.snapshots.remove_above(end_offset)
     removed = unlink(

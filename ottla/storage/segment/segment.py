@@ -130,6 +130,7 @@ class Segment:
         "extent",
         "first_written_ms",
         "indexes",
+        "last_written_ms",
         "log",
         "name_synced",
         "positions",
@@ -182,6 +183,8 @@ class Segment:
         """When it was begun, if this process did that."""
         self.first_written_ms = created_ms
         """When its first batch was appended, at the latest."""
+        self.last_written_ms: int | None = None
+        """When its last batch was appended, if this process did that."""
         self._first_timestamp_ms: int | None = None
         self._indexes_checked = False
 
@@ -294,6 +297,13 @@ class Segment:
         modified_ms = self._file_system.modified_ms(self.log.path)
         return NO_TIMESTAMP_MS if modified_ms is None else modified_ms
 
+    def written_ms(self) -> int:
+        """Return when its last batch was appended, at the latest. May wait for the disk."""
+        if self.last_written_ms is not None:
+            return self.last_written_ms
+        modified_ms = self._file_system.modified_ms(self.log.path)
+        return self.created_ms if modified_ms is None else modified_ms
+
     # --- Writing ----------------------------------------------------------------------
 
     def has_room_for(self, span: Span, now_ms: int, config: LogConfig) -> bool:
@@ -332,7 +342,7 @@ class Segment:
         """
         if self.extent.size_bytes == 0:
             return False
-        return now_ms - max(self.oldest_ms(), self.created_ms) > age_ms
+        return now_ms - max(self.waiting_since_ms(), self.created_ms) > age_ms
 
     def waiting_since_ms(self) -> int:
         """Return since when its first batch has been there; it must have one.

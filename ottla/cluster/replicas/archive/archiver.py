@@ -32,7 +32,13 @@ from ottla.cluster.replicas.archive.building import (
 from ottla.cluster.replicas.archive.cache import IN_MEMORY_BYTES_MAX
 from ottla.cluster.replicas.archive.claims import CONTROLLER_TIMEOUT_MS, Claims
 from ottla.cluster.replicas.archive.collector import Collector
-from ottla.cluster.replicas.archive.cutting import CHUNK_BYTES, Job, UploadJob, aborted_in
+from ottla.cluster.replicas.archive.cutting import (
+    CHUNK_BYTES,
+    Job,
+    UploadJob,
+    aborted_in,
+    arrivals_of,
+)
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.process import Uploaded, UploadRunner
@@ -381,11 +387,12 @@ class Archiver:
             for segment in partition.log.segments.all
             if segment.base_offset >= archive.end_offset
         )
-        expired_before_ms = self._clock.expiry_ms() - settings.retention_ms
+        now_ms = self._clock.expiry_ms()
         return await first_kept(
             archive.manifest,
             self._objects.loader(partition),
-            expired_before_ms=expired_before_ms if settings.retention_ms >= 0 else -1,
+            now_ms=now_ms,
+            expired_before_ms=now_ms - settings.retention_ms if settings.retention_ms >= 0 else -1,
             excess_bytes=size_bytes - settings.retention_bytes
             if settings.retention_bytes >= 0
             else -1,
@@ -510,6 +517,7 @@ class Archiver:
         except DamagedLogError as error:
             partition.damage_found(error)
             raise
+        arrivals_ms = await loop.run_in_executor(self._readers, arrivals_of, log, segments)
         job = UploadJob(
             log_directory=str(log.directory),
             segments=tuple(segments),
@@ -519,7 +527,7 @@ class Archiver:
             version=archive.version + 1,
             leader_epoch=led.leader.leader_epoch,
             unique=unique,
-            wall_ms=self._clock.wall_ms(),
+            arrivals_ms=tuple(min(each, self._clock.wall_ms()) for each in arrivals_ms),
             chunk_bytes=self.sizes.chunk_bytes,
             erasures=self._objects.erasures.to_apply(
                 key_of(partition), from_offset=archive.end_offset

@@ -8,6 +8,7 @@ have. The same process replaces the chunks that were uploaded before an erasure.
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_left
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from contextlib import closing
@@ -20,7 +21,7 @@ from ottla.cluster.replicas.archive.survey import Survey
 from ottla.erasing.partition_erasures import PartitionErasures
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import CorruptMessageError
-from ottla.model.ids import NO_TIMESTAMP_MS, Offset
+from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
 from ottla.runtime.files import Buffer, FileSystem
@@ -59,7 +60,8 @@ class UploadJob(Struct, frozen=True, kw_only=True, tag=True):
     version: int
     leader_epoch: int
     unique: str
-    wall_ms: int
+    arrivals_ms: tuple[int, ...]
+    """For each of the segments, when its last record had arrived."""
     chunk_bytes: int = CHUNK_BYTES
     erasures: PartitionErasures | None = None
 
@@ -89,6 +91,12 @@ def aborted_in(log: PartitionLog, offsets: range) -> tuple[Aborted, ...]:
     )
 
 
+def arrivals_of(log: PartitionLog, segments: Sequence[SegmentToCompact]) -> tuple[int, ...]:
+    """Return when the last record of each segment had arrived; waits for the disk."""
+    holders = (log.segments.from_offset(each.next_offset - 1)[0] for each in segments)
+    return tuple(map(log.arrivals.of_segment, holders))
+
+
 class GatheredChunks:
     """See :class:`~ottla.storage.chunks.writer.ChunkFiles`."""
 
@@ -101,21 +109,20 @@ class GatheredChunks:
         return StoredFile(name="", size_bytes=new.size_bytes, crc32c=new.crc32c)
 
     def take(
-        self, writer: ChunkWriter, names: ObjectNames, *, wall_ms: int
+        self, writer: ChunkWriter, names: ObjectNames, *, arrived_ms: int
     ) -> Iterator[tuple[ArchiveEntry, list[Buffer]]]:
         """Yield the entries and contents of the chunks that ``writer`` has finished."""
         while self._finished:
             chunk, buffers = writer.chunks.pop(0), self._finished.popleft().buffers
-            yield _entry(chunk, buffers, names, wall_ms), buffers
+            yield _entry(chunk, buffers, names, arrived_ms), buffers
 
 
 def _entry(
-    chunk: Chunk, buffers: Sequence[Buffer], names: ObjectNames, wall_ms: int
+    chunk: Chunk, buffers: Sequence[Buffer], names: ObjectNames, arrived_ms: int
 ) -> ArchiveEntry:
     first = read_header(buffers[0]) if buffers else None
-    has_no_time = chunk.max_timestamp_ms == NO_TIMESTAMP_MS
     return ArchiveEntry(
-        name=names.next(chunk.start_offset, "log"),
+        name=names.next_chunk(chunk.start_offset, arrived_ms),
         size_bytes=chunk.file.size_bytes,
         crc32c=chunk.file.crc32c,
         height=0,
@@ -125,7 +132,7 @@ def _entry(
         chunk_bytes=chunk.file.size_bytes,
         max_timestamp_ms=chunk.max_timestamp_ms,
         first_record_ms=first_record_ms(first, chunk.start_offset),
-        newest_ms=wall_ms if has_no_time else chunk.max_timestamp_ms,
+        newest_ms=arrived_ms,
     )
 
 
@@ -160,7 +167,7 @@ async def _erase(
             continue
         writer = ChunkWriter(gathered, chunk.offsets)
         writer.add(memoryview(kept), chunk.end_offset)
-        for entry, buffers in gathered.take(writer, names, wall_ms=chunk.newest_ms):
+        for entry, buffers in gathered.take(writer, names, arrived_ms=chunk.newest_ms):
             await store.put(f"{job.directory}/{entry.name}", buffers)
             yield entry
 
@@ -178,13 +185,15 @@ async def _upload(
     offsets = range(job.start_offset, job.segments[-1].next_offset)
     eraser = None if job.erasures is None else job.erasures.eraser()
     writer = ChunkWriter(gathered, offsets, leaves_out=leaves_out, eraser=eraser)
+    ends = [segment.next_offset for segment in job.segments]
     puts: deque[tuple[ArchiveEntry, asyncio.Future[None]]] = deque()
     try:
         for content, next_offset in _read(job, file_system):
             has_read(len(content))
             if next_offset > job.start_offset:
                 writer.add(content, next_offset)
-            for entry, buffers in gathered.take(writer, names, wall_ms=job.wall_ms):
+            arrived_ms = job.arrivals_ms[bisect_left(ends, next_offset)]
+            for entry, buffers in gathered.take(writer, names, arrived_ms=arrived_ms):
                 put = asyncio.ensure_future(store.put(f"{job.directory}/{entry.name}", buffers))
                 puts.append((entry, may_go_unretrieved(put)))
             await asyncio.sleep(0)

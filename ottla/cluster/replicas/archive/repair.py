@@ -111,7 +111,7 @@ class Repair:
     async def _stored(
         self, chunk: ArchiveEntry, content: Buffer, names: ObjectNames
     ) -> ArchiveEntry:
-        chunk = replace(chunk, name=names.next(chunk.start_offset, "log"))
+        chunk = replace(chunk, name=names.next_chunk(chunk.start_offset, chunk.newest_ms))
         await self._put(chunk.name, content)
         return chunk
 
@@ -201,7 +201,7 @@ class Repair:
         found = await in_slices(examine("", start, piece.batches, epochs, wall_ms=lost.newest_ms))
         if found is None or not covering(lost, piece.offsets).contains(found.entry):
             return None
-        return covering(found.entry, offsets)
+        return replace(covering(found.entry, offsets), newest_ms=lost.newest_ms)
 
     # --- Giving up ---
 

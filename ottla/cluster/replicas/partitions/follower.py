@@ -76,6 +76,7 @@ from ottla.replication.removals import RemovalGuard
 from ottla.runtime.files import Buffer
 from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.journal.entries import Part
+from ottla.storage.log.arrivals import Mark
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.segment.damage import DamagedLogError
@@ -417,6 +418,10 @@ class Following:
         if not whole:
             self._pieces = pieces
         return whole
+
+    def offer_arrivals(self, marks: Sequence[Mark], leader_epoch: int) -> None:
+        """Pass on when the leader's records have arrived."""
+        self._log.arrivals.offer(marks, leader_epoch)
 
     def rejected(self, error: OttlaError, *, generation: int) -> None:
         """Handle the leader's rejection of this follower."""

@@ -244,6 +244,10 @@ class Maintenance:
                     partition.log.roll_if_due(now_ms=self._clock.wall_ms())
                 except TransientStorageError as error:
                     self._directory.fail(error)  # the others may have something to delete
+        if not self._clock.postpones_expiry:
+            committed = {k: v for k, v in self._replicas.high_watermarks().items() if k in names}
+            note = self._logs.retention.note_arrivals
+            await self._on_log_thread(partial(note, committed, wall_ms=self._clock.wall_ms()))
         if await self._delete_old_segments(names, task, await self._prepare_retention()):
             await self._delete_old_segments(names, task, {})
 

@@ -10,7 +10,7 @@ A follower of 0.7.0 sends a message per acknowledgement until it has received a 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from struct import Struct
 from struct import error as StructError  # noqa: N812
@@ -26,7 +26,14 @@ from ottla.model.errors import CorruptMessageError, InvalidRequestError
 from ottla.model.ids import Offset
 from ottla.replication.follower import Acknowledge
 from ottla.runtime.files import Buffer
-from ottla.v1.replication_pb2 import FollowedPartition, FollowRequest, FollowResponse
+from ottla.storage.log.arrivals import Mark
+from ottla.v1.replication_pb2 import (
+    FollowedArrivals,
+    FollowedPartition,
+    FollowPartition,
+    FollowRequest,
+    FollowResponse,
+)
 from ottla.wire.malformed import MalformedError
 from ottla.wire.varint import read_uvarint
 
@@ -39,6 +46,10 @@ _OFFSETS_OF: Final = attrgetter(*Sent.__struct_fields__[:-1])
 _RECORDS_OF: Final = attrgetter("records")
 _PACKED_TAG: Final = FollowResponse.PACKED_FIELD_NUMBER << 3 | WITH_LENGTH
 _PROBE_TAG: Final = FollowResponse.PROBE_FIELD_NUMBER << 3
+_ARRIVALS_TAG: Final = FollowResponse.ARRIVALS_FIELD_NUMBER << 3 | WITH_LENGTH
+
+_MARKS_MAX: Final = 1_000
+"""The arrival times that a follower gets of one partition: about 10 KB."""
 
 type Response = list[Sent | FollowedPartition]
 """The protobuf messages are errors and divergences. They come first."""
@@ -76,6 +87,28 @@ def probe_of(message: Buffer) -> int:
         return FollowResponse.FromString(bytes(message)).probe
     except DecodeError as error:
         raise CorruptMessageError(f"the leader's probe cannot be parsed: {error}") from None
+
+
+def encode_arrivals(requested: FollowPartition, marks: Sequence[Mark]) -> bytes:
+    """Return the ``FollowResponse`` with the arrival times of a partition, which has some."""
+    some = marks[:: -(1 + len(marks) // _MARKS_MAX)][::-1]
+    arrivals = FollowedArrivals(
+        handle=requested.handle,
+        leader_epoch=requested.leader_epoch,
+        end_offsets=[offset for offset, _ in some],
+        times_ms=[time_ms for _, time_ms in some],
+    )
+    return FollowResponse(arrivals=arrivals).SerializeToString()
+
+
+def arrivals_of(message: Buffer) -> FollowedArrivals | None:
+    """Return the arrival times, or ``None`` for another response; raises as :func:`decode`."""
+    if not message or message[0] != _ARRIVALS_TAG:
+        return None
+    try:
+        return FollowResponse.FromString(bytes(message)).arrivals
+    except DecodeError as error:
+        raise CorruptMessageError(f"the leader's arrival times cannot be parsed: {error}") from None
 
 
 def decode(message: Buffer) -> Response:

@@ -29,6 +29,7 @@ from ottla.cluster.replicas.replication.follow_messages import (
     acknowledgements_of,
     decode_request,
     encode,
+    encode_arrivals,
     encode_probe,
 )
 from ottla.cluster.replicas.replication.send_progress import SendProgress, rejection_of
@@ -311,6 +312,9 @@ class FollowerStream:
         self._partitions[requested.handle] = progress
         progress.partition.followers[progress] = None
         progress.changes.add(progress)
+        arrivals = progress.partition.log.arrivals
+        if requested.reads_arrivals and requested.fetch_offset < arrivals.end_offset:
+            self._send_queue.send_next(encode_arrivals(requested, arrivals.marks))
 
     def _acknowledge(self, acknowledgements: Iterable[Acknowledgement]) -> None:
         partitions, now_ms = self._partitions, self._clock.now_ms()

@@ -31,6 +31,7 @@ from ottla.cluster.replicas.partitions.follower import Following
 from ottla.cluster.replicas.partitions.sent import Sent
 from ottla.cluster.replicas.replication.follow_call import FollowCall
 from ottla.cluster.replicas.replication.follow_messages import (
+    arrivals_of,
     decode,
     pack_acknowledgements,
     probe_of,
@@ -339,6 +340,10 @@ class FollowLink:
         elif ticket := probe_of(response):
             # The echo vouches for all partitions but those in ``_ends``, which go with it.
             self._send(call, FollowRequest(echoed_probe=ticket))
+        elif (arrivals := arrivals_of(response)) is not None:
+            if (following := self._followings.get(arrivals.handle)) is not None:
+                marks = list(zip(arrivals.end_offsets, arrivals.times_ms, strict=False))
+                following.offer_arrivals(marks, arrivals.leader_epoch)
         else:
             self._take_partitions(response)
         return True
@@ -401,6 +406,7 @@ def _requested(following: Following, effect: Begin) -> FollowPartition:
         durable_end_offset=min(effect.durable_end_offset, effect.fetch_offset),
         catching_up=not following.is_in_sync,
         log_start_offset=effect.log_start_offset,
+        reads_arrivals=True,
     )
 
 

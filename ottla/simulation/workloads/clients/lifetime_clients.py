@@ -32,6 +32,8 @@ LONG_TIMEOUT_MS: Final = 600_000
 """Of a transaction that must outlast every seed; also a back-off."""
 POSTPONED_LOCK_MS: Final = 1_500
 ATTEMPTS_MAX: Final = 5
+HISTORY: Final = "history"
+"""A topic whose records have timestamps that are far older than its retention."""
 
 _KEYED: Final = Updates(tombstones=0.0, producers_expire=False)
 """A broker that takes the topic for a compacted one then accepts the records."""
@@ -70,6 +72,9 @@ class Writer(SiteClient):
                 builder = BatchBuilder()
                 for _ in range(self.world.between(1, 3)):
                     updates.append(builder, b"%100d" % next(numbers), self)
+                if partition.topic == HISTORY:
+                    builder = BatchBuilder()
+                    builder.append(key=b"old", value=b"%100d" % next(numbers), timestamp_ms=0)
                 await self.append(partition, builder)
             await self.wait(100, 800)
 

@@ -117,7 +117,7 @@ class Archived(Sharing):
             version=before.version + 1,
             leader_epoch=0,
             unique="chunk",
-            wall_ms=START_MS,
+            arrivals_ms=(START_MS,) * log.segment_count,
             chunk_bytes=chunk_bytes,
         )
         async with aclosing(upload(job, file_system=self.disk, store=self.bucket.client())) as made:

@@ -99,7 +99,7 @@ class Site:
                 if time_ms is not None
             )
             writer.add(memoryview(b"".join(batches)), offset)
-            for entry, buffers in gathered.take(writer, names, wall_ms=0):
+            for entry, buffers in gathered.take(writer, names, arrived_ms=0):
                 self.bucket.put(self.name_of(entry), buffers)
                 new.append(entry)
         load = self.cache.loader(self)

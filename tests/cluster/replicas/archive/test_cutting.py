@@ -34,7 +34,7 @@ def job_for(directory, batches, **changes):
         version=1,
         leader_epoch=0,
         unique="u",
-        wall_ms=UPLOADED_MS,
+        arrivals_ms=(UPLOADED_MS,),
         chunk_bytes=200,
     )
     return replace(job, **changes)

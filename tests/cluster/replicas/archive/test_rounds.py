@@ -55,6 +55,7 @@ class Log:
 
     directory, config = DIRECTORY, SimpleNamespace(file_delete_delay_ms=0)
     leader_epochs = SimpleNamespace(entries=())
+    arrivals = SimpleNamespace(of_segment=lambda _segment: START_MS)
 
     def __init__(self):
         self.segments, self.all = self, []

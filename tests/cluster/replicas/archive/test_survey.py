@@ -40,7 +40,7 @@ def chunks_with_gaps(bucket, random):
         writer = ChunkWriter(gathered, offsets, leaves_out=lambda _: random.random() < 0.6)
         content = b"".join(n.to_bytes(8) + made[8:12] + bytes(4) + made[16:] for n in offsets)
         writer.add(memoryview(content), offsets.stop)
-        for entry, buffers in gathered.take(writer, names, wall_ms=START_MS):
+        for entry, buffers in gathered.take(writer, names, arrived_ms=START_MS):
             bucket.put(f"web/{entry.name}", buffers)
             yield entry
 

@@ -68,7 +68,7 @@ class Queue:
         await self._configure({"remote.log.copy.disable": "true", "local.retention.ms": "-2"})
         # A starved upload is repeated under another name. Only the last one has a page.
         (page,) = set(self.api.store.rglob("*.page")) - before
-        self._object = page.with_suffix(".log")
+        (self._object,) = page.parent.glob(f"{page.stem}.*.log")
         self._content = self._object.read_bytes()
         lose_chunks(page.parent, 0)
         return self

@@ -87,8 +87,10 @@ async def test_lower_retention_bytes_keeps_that_much_and_frees_the_rest(world, k
 
 
 async def test_lower_retention_ms_frees_the_old_records_of_a_segment(world):
-    for age_ms in [9_000_000] * 12 + [0] * 8:
-        await world.appended(batch(bytes(50_000), timestamp_ms=world.clock.wall_ms() - age_ms))
+    for count, passed_ms in (12, 9_000_000), (8, 0):
+        for _ in range(count):
+            await world.appended(batch(bytes(50_000), timestamp_ms=0))
+        await world.maintain(passed_ms)
     await world.alter_topic("web", retention_ms="3600000")
 
     await world.maintain(1)
