@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ottla.cluster.api.erasure_index import ErasureIndex, PartitionKey, Reach
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.erasures import PartitionReach
+from ottla.model.replacing import replace
 from ottla.storage.log.log import PartitionLog
 
 
@@ -60,6 +61,11 @@ def first_unfinished(index: ErasureIndex, partition: Partition, first: int) -> U
     unapplied = first_unapplied(index, partition)
     if partition.log.erasure_note.done.is_rewriting:
         unapplied = min(unapplied, index.of(key)[-1].number)
+    # Nothing is awaited for any erasure if nothing is for one with the highest end and epoch.
+    widest = replace(index.of(key)[-1].offsets, end_offset=index.end_offset(key))
+    has_all = _is_compared(partition) and partition.high_watermark >= widest.end_offset
+    if has_all and not awaited(partition, widest):
+        first = unapplied
     for reach in index.of(key, first=min(first, unapplied)):
         if (reason := awaited(partition, reach.offsets)) or reach.number >= unapplied:
             return Unfinished(reach.number, reason)
@@ -86,15 +92,19 @@ def awaited(partition: Partition, reach: PartitionReach) -> str:
     """Return what replication must do before a replica can finish an erasure; empty if nothing."""
     if is_catching_up(partition, reach):
         return "it is catching up"
-    log, following = partition.log, partition.following
+    log = partition.log
     # A deposed leader may have such records beyond the reach, until it truncates them.
     older_end = _start_of_epoch(log, reach.leader_epoch)
-    is_compared = partition.is_leader or (following is not None and following.is_in_sync)
-    if older_end > reach.end_offset and not is_compared:
+    if older_end > reach.end_offset and not _is_compared(partition):
         return "it is not in sync"
     if partition.high_watermark < max(older_end, _end_in(log, reach)):
         return "its last records are not committed"
     return ""
+
+
+def _is_compared(partition: Partition) -> bool:
+    following = partition.following
+    return partition.is_leader or (following is not None and following.is_in_sync)
 
 
 def _end_in(log: PartitionLog, reach: PartitionReach) -> int:

@@ -1,5 +1,8 @@
 """Whole brokers in virtual time: retries, fail-over, clock jumps and an unavailable target."""
 
+import cProfile
+import pstats
+
 import pytest
 
 from ottla.cluster.api.services import PartitionToAppend
@@ -18,6 +21,7 @@ from ottla.record.builder import BatchBuilder
 from ottla.record.compression import Codec
 from ottla.record.records import iterate_records
 from ottla.simulation.checks.checker import read_whole_log
+from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import do
 from tests.simulation.small_cluster import running_cluster
 
 LOG = TopicPartition(SCHEDULED_RECORDS, 0)
@@ -202,6 +206,33 @@ def test_no_file_has_a_delivered_record_when_the_erasure_of_its_offset_is_done(c
     for machine in cluster.machines:
         stored = b"".join(content for _, content in machine.disk.stored_files())
         assert (b"<erased>" in stored, b"<pending>" in stored) == (False, True)
+
+
+def calls_until_a_delivery_after_a_restart(cluster, sequence):
+    target, profile = TopicPartition("web", 0), cProfile.Profile()
+    before = len(delivered(cluster, target))
+    schedule(cluster, target, [b"due"], delay_ms=2_000, sequence=sequence)
+    for machine in cluster.machines:
+        machine.kill(power=False)
+    with profile:
+        for machine in cluster.machines:
+            machine.start()
+        cluster.wait(12_000)
+    assert len(delivered(cluster, target)) == before + 1
+    return pstats.Stats(profile).total_calls
+
+
+@pytest.mark.slow
+def test_finished_erasures_add_little_work_to_a_start_and_a_delivery(cluster):
+    keys = [b"%d" % number for number in range(2_000)]
+    schedule(cluster, TopicPartition("web", 0), keys, delay_ms=YEAR_MS // 365, is_keyed=True)
+    without = calls_until_a_delivery_after_a_restart(cluster, len(keys))
+    for number in range(50):
+        request = ErasureRequest(erasure_id=f"e{number}", topics=("web",), keys=(keys[number],))
+        do(cluster, 0, lambda services, request=request: services.erasures.erase(request))
+    cluster.wait(20_000)
+
+    assert calls_until_a_delivery_after_a_restart(cluster, len(keys) + 1) < 1.2 * without
 
 
 def set_clocks(cluster, step_ms):
