@@ -31,7 +31,8 @@ async def lines_of(path, **options):
 async def test_every_member_of_a_gzip_file_is_read(tmp_path, name, syntax):
     (tmp_path / name).write_bytes(gzip.compress(b"a\r\n") + LONG)
 
-    assert await lines_of(tmp_path / name) == (syntax, [b"a", *gzip.decompress(LONG).split()])
+    content = b"a\r\n" + gzip.decompress(LONG)
+    assert await lines_of(tmp_path / name) == (syntax, content.splitlines(keepends=syntax == "csv"))
 
 
 async def test_gzip_in_a_pipe_is_decompressed():

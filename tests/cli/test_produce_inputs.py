@@ -3,7 +3,7 @@
 import csv
 import io
 import json
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from click.testing import CliRunner
@@ -14,6 +14,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import Input, InputFormat
 from ottla.cli.records.line_records import BadLineError
+from ottla.cli.records.lines import CsvLines
 from ottla.cli.records.produce import produce
 from ottla.client.partitioners import crc32_partitioner, partition_for_key, partitioner_of
 
@@ -49,8 +50,8 @@ SPELLINGS = {
     "semicolons": SEMICOLONS,
     "tabs": SEMICOLONS.replace(";", "\t"),
     "bars": SEMICOLONS.replace(";", "|"),
-    "crlf": TABLE.replace("\n", "\r\n"),
-    "cr": TABLE.replace("\n", "\r"),
+    "crlf": TABLE.replace("\n", "\r\n").replace("two\r", "two"),
+    "cr": TABLE.replace("\n", "\r").replace("two\r", "two\n"),
     "title": "Customers, 2026\n\n" + SEMICOLONS,
     "padded title": "Customers;;\nExported:;2026-01-31;\n;;\n" + SEMICOLONS,
     "title next to the header": "Customers\n" + SEMICOLONS,
@@ -88,6 +89,39 @@ def test_last_row_that_looks_like_a_total_fails_unless_it_is_skipped_or_sent():
     with pytest.raises(BadLineError, match="looks like a total"):
         prices(None)
     assert (prices("skip"), prices("send")) == (["1", "3"], ["1", "3", "4"])
+
+
+@pytest.mark.parametrize(
+    ("table", "is_total"),
+    [
+        ("id,item,price 1,tea,3 2,milk,4.5 ,Total,7.5", True),
+        ("id,item,price 1,tea,3 2,milk,4.5 ,,7.5", True),
+        ("item,price tea,3 Subtotal,3 milk,4 Subtotal,4 TOTAL,7", True),
+        ("item;price tea;1.200,50€ milk;NA jam;0,25€ ;1.200,75€", True),
+        ('item,price tea,"$1,000" milk,(50) jam,7 All,$957', True),
+        ("item,hours tea,01:30 milk,02:00 Total,03:30", True),
+        ("company,sales Shell,300 BP,200 Total,180", False),
+        ("company,country Shell,UK Total,FR", False),
+        ("id,item 1,tea 2,milk 3,", False),
+        ("item,price tea,3 milk,4 ,5", False),
+    ],
+)
+def test_total_row_is_recognised_by_its_sums(table, is_total):
+    lines = table.encode().split()
+    options = CsvOptions(delimiter=";" if ";" in table else ",", header_line=1)
+
+    with pytest.raises(BadLineError, match="looks like a total") if is_total else nullcontext():
+        assert len(parse_all("a.csv", lines, csv=options)[0]) == len(lines) - 1
+
+
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("chunk_bytes", [1, 1000])
+def test_line_ends_in_a_quoted_cell_are_kept(end, chunk_bytes):
+    content, splitter = f'n,note{end}1,"a\r\nb\rc\nd"{end}2,e{end}'.encode(), CsvLines()
+    chunks = (content[at : at + chunk_bytes] for at in range(0, len(content), chunk_bytes))
+    lines = [line for chunk in chunks for line in splitter.split(chunk)] + splitter.end()
+
+    assert [row["note"] for row in parse_all("a.csv", lines)[0]] == ["a\r\nb\rc\nd", "e"]
 
 
 def parse_all(name, pieces, **options):

@@ -84,7 +84,7 @@ def shown(delimiter: str) -> str:
 
 def detect_layout(lines: Sequence[str], options: CsvOptions) -> Layout | None:
     """Return the layout, or ``None`` if all lines are blank; raises :exc:`BadLineError`."""
-    declared = _DECLARATION.fullmatch(lines[0].rstrip("\n")) if lines else None
+    declared = _DECLARATION.fullmatch(lines[0].rstrip("\r\n")) if lines else None
     skipped = options.header_line - 1 if options.header_line else int(declared is not None)
     if options.has_quotes is False:
         lines = [line.replace('"', _PLAIN_QUOTE) for line in lines]

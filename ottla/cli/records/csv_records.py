@@ -20,6 +20,7 @@ from typing import Final
 from ottla.cli.records.cells import CellFormat, Cells
 from ottla.cli.records.column_types import ColumnTypes, field_names
 from ottla.cli.records.csv_layout import CsvOptions, Layout, detect_layout, shown
+from ottla.cli.records.csv_totals import Totals, has_label
 from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_in
 from ottla.cli.records.record_json import InputRecord
 from ottla.model.limits import MIB
@@ -34,8 +35,6 @@ ROW_CHARACTERS_MAX: Final = 16 * MIB
 
 _END_OF_FILE: Final = "\x1a"
 """Ctrl-Z, with which some Windows programs end a file."""
-
-_TOTALS: Final = frozenset({"total", "totals", "grand total", "sum", "summe", "gesamt"})
 
 _ALWAYS_QUOTED: Final = ",;"
 """Delimiters that are too common in text for a format without quotes."""
@@ -77,6 +76,7 @@ class CsvRecords(LineRecords):
         self._doubtful_line = 0
         """The first line whose quotes could be data."""
         self._repeated_headers = 0
+        self._totals = Totals(0)
         self._total: tuple[int, list[str]] | None = None
         """The latest row with its line, if it looks like a total. It waits for another row."""
         self._pending: list[str] = []
@@ -124,9 +124,13 @@ class CsvRecords(LineRecords):
         return ". ".join(sentences)
 
     def records(self, lines: Sequence[bytes]) -> list[InputRecord]:
-        """Return the records that these lines complete; raises :exc:`BadLineError`."""
+        """Return the records that these lines complete; raises :exc:`BadLineError`.
+
+        A line may still have its end, which is data within a quoted field.
+        """
         self.lines_read += len(lines)
-        self._pending += (line.decode().removesuffix(_END_OF_FILE) + "\n" for line in lines)
+        texts = (line.decode().removesuffix(_END_OF_FILE) for line in lines)
+        self._pending += (each if each.endswith(("\n", "\r")) else f"{each}\n" for each in texts)
         if self._layout is None and len(self._pending) < self._sample_lines():
             return []
         return self._take(is_end=False)
@@ -168,18 +172,20 @@ class CsvRecords(LineRecords):
         self, layout: Layout, rows: Iterable[tuple[int, list[str]]], *, is_end: bool
     ) -> Iterator[tuple[int, list[str]]]:
         """Leave out blank rows, repeated headers and a final total."""
+        data = [self._total] if self._total else []
         for number, cells in rows:
             stripped = [cell.strip() for cell in cells]
             if stripped and stripped == layout.header:
                 self._repeated_headers += 1
             elif any(stripped):
-                if self._total:
-                    yield self._total
-                row = number, stripped if layout.is_padded else cells
-                may_be_total = self._options.total_row != "send" and _looks_like_a_total(stripped)
-                self._total = row if may_be_total else None
-                if not may_be_total:
-                    yield row
+                data.append((number, stripped if layout.is_padded else cells))
+        if data and self._options.total_row != "send":
+            self._totals.add([cells for _, cells in data[:-1]])
+            last = data[-1][1]
+            is_expected = self._options.total_row == "skip" and has_label(last)
+            self._total = data.pop() if is_expected or self._totals.may_be_total(last) else None
+            self._totals.add([] if self._total else [last])
+        yield from data
         if is_end and self._total and self._options.total_row is None:
             raise BadLineError(
                 self._total[0], "looks like a total; specify --total-row skip, or --total-row send"
@@ -210,7 +216,7 @@ class CsvRecords(LineRecords):
                     1, f"begins {SAMPLE_LINES} blank lines; specify the header with --header-line"
                 )
             return
-        self._layout = layout
+        self._layout, self._totals = layout, Totals(len(layout.columns))
         header = self._pending[layout.header_line - 1] if layout.header_line else ""
         if _has_quoted_field(header.split(layout.delimiter)):
             self._is_quoting_known = True
@@ -255,7 +261,7 @@ class CsvRecords(LineRecords):
         self, layout: Layout, lines: Sequence[str], cells: Sequence[str], number: int
     ) -> None:
         """Note whether a row proves that fields are quoted, or could be read without quoting."""
-        plain = [line.removesuffix("\n").split(layout.delimiter) for line in lines]
+        plain = [line.rstrip("\r\n").split(layout.delimiter) for line in lines]
         if not _has_quoted_field(plain[0]) or plain == [cells]:
             return
         has_doubled_quote = any('"' in cell and cell not in plain[0] for cell in cells)
@@ -311,10 +317,6 @@ class CsvRecords(LineRecords):
 
 def _has_quoted_field(cells: Sequence[str]) -> bool:
     return any(cell.lstrip(" ").startswith('"') for cell in cells)
-
-
-def _looks_like_a_total(cells: Sequence[str]) -> bool:
-    return cells[0].rstrip(":").casefold() in _TOTALS
 
 
 def _column(layout: Layout, name: str, option: str) -> int:

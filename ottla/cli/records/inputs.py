@@ -38,6 +38,7 @@ from ottla.cli.records.line_records import (
 from ottla.cli.records.lines import (
     GZIP_START,
     LINE_BYTES_MAX,
+    CsvLines,
     LineReader,
     LineTooLongError,
     RawLines,
@@ -317,9 +318,10 @@ class Input:
         options = self._format
         if options.is_raw:
             return RawLines()
+        if self.syntax == "csv":
+            return CsvLines(options.encoding)
         return (TextPieces if self.syntax == "json" else TextLines)(
-            options.encoding,
-            splits_at_cr=self.syntax == "csv" or options.splits_at_cr,
+            options.encoding, splits_at_cr=options.splits_at_cr
         )
 
     @contextmanager

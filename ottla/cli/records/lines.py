@@ -128,7 +128,7 @@ class TextLines:
             content, invalid = b"", INVALID
         if self._cr_ends_lines:
             content = self._with_lf_for_cr(content)
-        self._line_ends += content.count(b"\n")
+        self._line_ends += self._count_line_ends(content)
         if invalid:
             raise BadLineError(
                 self._line_ends + 1,
@@ -136,6 +136,9 @@ class TextLines:
                 "cp1252 or utf-16-le, or send binary lines unchanged with --raw",
             )
         return content
+
+    def _count_line_ends(self, text: bytes) -> int:
+        return text.count(b"\n")
 
     def _with_lf_for_cr(self, text: bytes) -> bytes:
         if text:
@@ -158,6 +161,36 @@ class TextLines:
     def _trimmed(self, lines: list[bytes]) -> list[bytes]:
         self._has_returns = self._has_returns or any(line.endswith(b"\r") for line in lines)
         return [line.removeprefix(_MARK).removesuffix(b"\r") for line in lines]
+
+
+class CsvLines(TextLines):
+    r"""Splits text at ``\n``, ``\r\n`` and ``\r``. Lines keep those, which are data in quotes."""
+
+    def __init__(self, encoding: str | None = None) -> None:
+        super().__init__(encoding)
+        self._rest = bytearray()
+        """A line without an end, or with a CR that an LF may follow."""
+
+    def end(self) -> list[bytes]:
+        """Return the remaining lines."""
+        lines = self._split(self._decode(b"", is_whole=True))
+        return [*lines, bytes(self._rest).removeprefix(_MARK)] if self._rest else lines
+
+    def _count_line_ends(self, text: bytes) -> int:
+        is_completed = self._rest.endswith(b"\r") and text.startswith(b"\n")
+        return text.count(b"\n") + text.count(b"\r") - text.count(b"\r\n") - is_completed
+
+    def _split(self, text: bytes) -> list[bytes]:
+        has_end = self._rest.endswith(b"\r") or b"\n" in text or b"\r" in text
+        self._rest += text
+        if len(self._rest) > LINE_BYTES_MAX:
+            raise LineTooLongError
+        if not has_end:
+            return []
+        whole = bytes(self._rest)
+        lines = whole.splitlines(keepends=True)
+        self._rest = bytearray(b"" if whole.endswith(b"\n") else lines.pop())
+        return [line.removeprefix(_MARK) for line in lines] if _MARK in whole else lines
 
 
 class TextPieces(TextLines):
