@@ -94,7 +94,9 @@ _WHOLE: Final = "whole"
 _THREE_PLACES: Final = "three places"
 _ZERO_LAST: Final = "three places, the last of them zero"
 _FRACTION: Final = "certainly a fraction"
+_PADDED: Final = "a fraction with a needless zero"
 _MARKS: Final = {
+    _PADDED: r"\d+\.\d+0",
     CODE: r"-?0\d+(\.\d*)?([eE]\d+)?",
     _FRACTION: r"-?((0?|\d{4,})\.\d+|\d+\.(\d{0,2}|\d{4,})|\d*\.\d*[eE][-+]?\d+)",
     _WHOLE: r"-?\d+",
@@ -127,7 +129,8 @@ class Shapes:
     def open_marks(self, *, has_point: bool) -> Iterator[tuple[str, str]]:
         """Yield the marks that are still worth looking for in numbers, with their patterns."""
         for name in _MARKS if has_point else (CODE, _WHOLE):
-            if name not in self.examples and (name == CODE or _FRACTION not in self.examples):
+            is_open = name in (CODE, _PADDED) or _FRACTION not in self.examples
+            if is_open and name not in self.examples:
                 yield name, f"^ *({_MARKS[name]}) *$"
 
     @property
@@ -158,6 +161,11 @@ class Shapes:
         """A number such as 1.200 beside 950. Whatever wrote 950 would have written 1.2."""
         is_mixed = self.doubtful_point and _WHOLE in self.examples
         return self.examples.get(_ZERO_LAST) if is_mixed else None
+
+    @property
+    def padded_fraction(self) -> str | None:
+        """A number such as 3.10."""
+        return self.examples.get(_PADDED)
 
     @property
     def odd(self) -> str | None:

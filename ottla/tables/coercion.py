@@ -23,7 +23,12 @@ from ottla.tables.column_types import JSON
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import Evidence
 from ottla.tables.lineage import OTHER, Field, Origin, Scalar, flat, merged, part_of, scalars_in
-from ottla.tables.natural_types import doubt_about, doubt_about_spellings, doubts_on_conversion
+from ottla.tables.natural_types import (
+    doubt_about,
+    doubt_about_spellings,
+    doubts_on_conversion,
+    doubts_on_order,
+)
 from ottla.tables.syntax import Node, Syntax, has_columns
 from ottla.tables.text_types import UNQUOTED, TextType
 
@@ -208,6 +213,9 @@ class Coercion:
             is_open = guessed and not any(e.evidence.is_stated_number for e in _spelled(origin))
             if is_open and (pair := _two_spellings(Scalar(frozenset(guessed), origin.literals))):
                 yield doubt_about_spellings(guessed[0].name, guessed[0].evidence, pair)
+            elif is_open:
+                for field in self.edited.intersection(guessed):
+                    yield from doubts_on_order(field.name, field.evidence)
 
     def doubt_keys(self, keys: Sequence[Operand]) -> None:
         """In JSON, digits may be the key of an object or the index of an array."""

@@ -166,8 +166,8 @@ class _TailReader:
             if awaited and not await retries.wait():
                 raise RequestTimedOutError(
                     f"a committed transaction is not yet complete in "
-                    f"{named(sorted({str(each[1]) for each in awaited}))}; check the brokers "
-                    "with 'ottla doctor', and retry"
+                    f"{named(sorted({str(each[1]) for each in awaited}))}; start the brokers "
+                    "that are down, and retry"
                 )
 
     def _open(self) -> set[tuple[int, TopicPartition, int]]:

@@ -42,6 +42,8 @@ _LAYOUTS_WITHOUT_FILTER_MAX: Final = 100
 """More are probably free text, which Arrow sorts out faster than Python."""
 
 _ANY_SHAPE: Final = f"^({'|'.join(SHAPES.values())})$"
+_CODE_WITH_LETTERS: Final = r"^([A-Z][A-Z -]*9[A-Z9 -]*|9{4} ?[A-Z]{2}|9+-9+)$"
+"""The layouts of postcodes and article numbers."""
 _MISSING: Final = pa.array(["", *sorted(MISSING)])
 _NO_TEXTS: Final = pa.array([], pa.string())
 _DOUBLE: Final = TextType("double")
@@ -63,6 +65,8 @@ class Evidence:
         self._spellings: pa.Array | None = None
         self._shapes = Shapes()
         self._rejected: dict[TextType, str] = {}
+        self._has_words = False
+        """Whether a value is neither a number, a time or the like, nor a code with letters."""
 
     @classmethod
     def of_all(cls, several: Iterable[Evidence]) -> Evidence:
@@ -77,6 +81,7 @@ class Evidence:
             result.two_spellings = result.two_spellings or each.two_spellings
             result._shapes.update(each._shapes)  # noqa: SLF001
             result._rejected |= each._rejected  # noqa: SLF001
+            result._has_words |= each._has_words  # noqa: SLF001
         return result
 
     @classmethod
@@ -134,6 +139,9 @@ class Evidence:
         nines = pa.py_buffer(data.to_pybytes().translate(NINES))
         layouts = pa.Array.from_buffers(pa.string(), len(texts), [None, offsets, nines])
         counts = layouts.value_counts()
+        if not self._has_words:
+            known = pc.match_substring_regex(counts.field(0), f"{_ANY_SHAPE}|{_CODE_WITH_LETTERS}")
+            self._has_words = not pc.all(known).as_py()
         if len(counts) > _LAYOUTS_WITHOUT_FILTER_MAX:
             has_shape = pc.match_substring_regex(counts.field(0), _ANY_SHAPE)
             count(TEXT, pc.invert(pc.is_in(layouts, counts.field(0).filter(has_shape))))
@@ -194,6 +202,18 @@ class Evidence:
         return self.is_undeclared and self._scales() != {2}  # money
 
     @property
+    def possible_version(self) -> str | None:
+        """A value such as 3.10 beside 3.9. No program prints numbers in both ways."""
+        is_uneven = self.is_undeclared_number and len(self._scales() - {0}) > 1
+        return self._shapes.padded_fraction if is_uneven else None
+
+    @property
+    def _are_codes(self) -> bool:
+        """Whether codes such as SW1A 1AA are among whole numbers that sort like their texts."""
+        is_even = len(self.layouts) == 1 and bool(re.fullmatch("9{4,}", min(self.layouts)))
+        return is_even and TEXT in self._shapes.counts and not self._has_words
+
+    @property
     def has_all_spellings(self) -> bool:
         """Whether no watched spelling has been forgotten."""
         return len(self._spellings or ()) < SPELLINGS_MAX
@@ -220,7 +240,7 @@ class Evidence:
         spellings = (self._spellings or ())[:SPELLINGS_MAX]
         growing = (self.declared, self.layouts, self.missing, self._shapes.examples, self._rejected)
         sizes = map(len, (*growing, spellings))
-        return *sizes, self.is_captured, self.two_spellings
+        return *sizes, self.is_captured, self.two_spellings, self._has_words
 
     @property
     def sorts_as_text(self) -> bool:
@@ -229,7 +249,7 @@ class Evidence:
             return any(
                 all(map(is_a, self.layouts)) for is_a in (str.islower, str.istitle, str.isupper)
             )
-        return (
+        return self._are_codes or (
             len(self.layouts) == 1
             and not self.has_blanks
             and self._shapes.counts.keys() <= {"number", "date", "time", CODE}

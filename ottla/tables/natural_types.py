@@ -196,7 +196,7 @@ class NaturalTypes:
             return []
         pairs = [evidence.two_spellings] if evidence.is_undeclared_number else []
         merges = [doubt_about_spellings(name, evidence, each) for each in pairs if each]
-        return doubts_on_conversion(name, evidence) + merges
+        return doubts_on_conversion(name, evidence) + (merges or doubts_on_order(name, evidence))
 
     def _is_converted(self, path: Path) -> bool:
         is_needed = path in self.converted or path in self._declared or path in self._long
@@ -247,6 +247,18 @@ def doubts_on_conversion(name: str, evidence: Evidence) -> list[str]:
     return [doubt, *doubts] if (doubt := doubt_about(name, evidence)) else doubts
 
 
+def doubts_on_order(name: str, evidence: Evidence) -> list[str]:
+    """Return the doubt about a column of numbers that may be versions, if there is one."""
+    if (version := evidence.possible_version) is None:
+        return []
+    return [
+        (
+            f"in column {name}, {version} may be a version or a number; "
+            f"{_remedy(name, evidence, 'if it is a number')}"
+        )
+    ]
+
+
 def doubt_about_spellings(name: str, evidence: Evidence, pair: str) -> str:
     """Return the doubt about two texts that look like one number."""
     return (
@@ -282,10 +294,12 @@ def doubt_about(name: str, evidence: Evidence) -> str | None:
         "date": f"try_cast({quoted} as timestamptz)",
         "time": f"try_cast({quoted} as interval)",
     }.get(shape, f"try_cast({quoted} as double)")
-    return (
-        f"column {name} is text, because {obstacle}; convert it in SQL with {conversion}, or "
-        f'specify types={{"{name}": "text"}} if it is meant as text'
-    )
+    as_text = f'specify types={{"{name}": "text"}} if it is meant as text'
+    if conversion.startswith("try_cast") and evidence.odd_shape == TEXT:
+        remedy = f"{as_text}, or convert it in SQL with {conversion}, which makes such values null"
+    else:
+        remedy = f"convert it in SQL with {conversion}, or {as_text}"
+    return f"column {name} is text, because {obstacle}; {remedy}"
 
 
 def _has_object(declared: object) -> bool:

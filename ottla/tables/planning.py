@@ -31,7 +31,7 @@ _ABOUT_VALUES: Final = "(Conversion|Invalid Input|Out of Range|Mismatch Type) Er
 ABOUT_TYPES: Final = re.compile(f"{_ABOUT_VALUES}|Binder Error")
 """The errors of DuckDB that other types of columns may prevent."""
 
-_ABOUT_ARGUMENTS: Final = re.compile(f"{_ABOUT_VALUES}|Binder Error: .*(cast|type)")
+ABOUT_ARGUMENTS: Final = re.compile(f"{_ABOUT_VALUES}|Binder Error: .*(cast|type)")
 """Those of them that a cast may prevent."""
 
 
@@ -124,26 +124,38 @@ class Planner:
             found = sorted(self._rewriter.rules.all_doubts())
             for topic, dataset in zip(self.topics, self.datasets, strict=True):
                 is_described = self._statement.needs_all_records
-                used = {*dataset.scanned, *map(column_name, self._named(topic))}
+                used = set(map(column_name, self._named(topic)))
+                # DuckDB scans the first column if it needs none, as for count(*).
+                if topic.decoder.needs_all_fields or not self._statement.has_tree:
+                    used |= dataset.scanned
                 found += topic.doubts(topic.decoder.columns if is_described else used)
             return list(dict.fromkeys(found))
 
-    def hints(self, error: str) -> list[str]:
-        """Return what may have caused an error of DuckDB."""
+    def causes(self) -> list[str]:
+        """Return why columns of the query lack the types that they seem to have."""
         with self._locked():
-            doubts, hints, texts = self._doubts(), self._rewriter.rules.hints, set()
+            return self._doubts() + sorted(self._rewriter.rules.hints)
+
+    def hints(self, error: str) -> list[str]:
+        """Return what else may have caused an error of DuckDB."""
+        with self._locked():
+            hints, texts = set(), set()
             for field in self._rewriter.expressions.named:
                 evidence = field.topic.natural.watched.get(field.path)
                 if evidence and (kind := evidence.type) and _may_concern(error, kind.name):
                     hints.add(f"column {field.name} is a {kind.name}; write ::text for its text")
                 if field.kind in TEXTS or (evidence and evidence.type):
                     texts.add(field.name)
-            if texts and not hints and _ABOUT_ARGUMENTS.search(error):
+            if (
+                texts
+                and not (hints or self._rewriter.rules.hints)
+                and ABOUT_ARGUMENTS.search(error)
+            ):
                 hints.add(
                     f"the type of {named(sorted(texts))} follows from the values and their use; "
                     f"cast to choose it, as in {min(texts)}::text or {min(texts)}::double"
                 )
-            return doubts + sorted(hints)
+            return sorted(hints)
 
     def _alternative_plans(self) -> Iterator[None]:
         """Some SQL takes no map for a struct, or no conversion in the place of a column."""

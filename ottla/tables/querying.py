@@ -25,7 +25,7 @@ from ottla.tables.decoding import OnError
 from ottla.tables.empty_topics import assume_columns
 from ottla.tables.engine import connect
 from ottla.tables.errors import TableError
-from ottla.tables.planning import ABOUT_TYPES, Planner
+from ottla.tables.planning import ABOUT_ARGUMENTS, ABOUT_TYPES, Planner
 from ottla.tables.reading import SKIPPED, TABLE_BYTES_MAX, collected, log_note, log_skipped
 from ottla.tables.results import distinct_names, with_json
 from ottla.tables.statements import statement_of
@@ -196,8 +196,13 @@ class _Execution:
             return restart_for(text)
         if not planner.is_as_written:  # the excerpt would only confuse
             text = re.sub(r"\s*\nLINE \d+:.*\n *\^+", "", text)
-        notes = planner.hints(text) + [each for topic in planner.topics for each in topic.notes()]
-        first = self._first_failure = self._first_failure or TableError("\n".join([text, *notes]))
+        causes = planner.causes()
+        if causes and ABOUT_ARGUMENTS.search(text):
+            lines = [*causes, text.partition("\n")[0]]
+        else:
+            lines = [text, *causes, *planner.hints(text)]
+        lines += (each for topic in planner.topics for each in topic.notes())
+        first = self._first_failure = self._first_failure or TableError("\n".join(lines))
         return RestartError(first) if is_about_types and planner.try_another() else first
 
     def _try_without_records(self) -> str:

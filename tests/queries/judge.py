@@ -95,8 +95,9 @@ class Judge:
             if not _REMEDY.search(answer.failure):
                 return NO_REMEDY, answer.failure
             lines = answer.failure.splitlines()
-            # An error of DuckDB comes first, and a doubt that has caused it follows.
-            is_real = (any if "Error" in lines[0] else all)(self._is_real(text, x) for x in lines)
+            # An error of DuckDB comes with the doubt that has caused it.
+            has_error = "Error" in lines[0] or "Error" in lines[-1]
+            is_real = (any if has_error else all)(self._is_real(text, x) for x in lines)
             return DOUBTED if is_real else REFUSED, answer.failure
         rows = _rows(answer)
         same = _same if is_typed else self._same_or_spelled

@@ -226,7 +226,8 @@ def test_one_record_that_disagrees_is_named_with_a_remedy(topics, function):
 
     with pytest.raises(tables.TableError) as raised:
         answer(topics, f"select {function}(a) from T", topic)
-    assert f"{message}; convert it in SQL with try_cast(a as double)" in str(raised.value)
+    assert str(raised.value).startswith(f"{message}; specify types")
+    assert "convert it in SQL with try_cast(a as double)" in str(raised.value)
 
 
 @pytest.mark.slow
