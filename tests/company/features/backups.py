@@ -15,6 +15,7 @@ RESTORER = "restorer"
 class Backup:
     number: int
     contents: dict[str, set[str]]
+    topic_ids: dict[str, object]
 
 
 class Backups(Feature):
@@ -24,6 +25,7 @@ class Backups(Feature):
     def allow_restoring(self, topic):
         rights = "create,write,alter-configs,delete"
         self.site.allow(RESTORER, f"{rights} topic {topic}", f"{rights} topic {topic}-*")
+        self.site.allow(RESTORER, "alter cluster")
 
     @step
     def back_up(self):
@@ -31,7 +33,8 @@ class Backups(Feature):
         contents = {name: set(x) for each in features for name, x in each.contents().items()}
         # A cluster with scheduled records needs a super user.
         self.site.ottla(SUPER_USER, "backup", "create", self.location)
-        self.backups.append(Backup(len(self.backups) + 1, contents))
+        ids = {each.name: each.topic_id for each in self.site.admin.describe_topics(contents)}
+        self.backups.append(Backup(len(self.backups) + 1, contents, ids))
         return f"created backup {len(self.backups)}"
 
     @step

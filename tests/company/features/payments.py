@@ -23,6 +23,8 @@ class Payments(Feature):
         self._officer = self.site.enter_context(Admin(profile=self.site.profile(OFFICER)))
         self._compression = self.chance.choice(["gzip", "snappy", "lz4", "zstd"])
         self._markers, self._restored = set(), set()
+        self._sources = {}
+        """For each restored topic's id, that of the topic in its backup."""
 
     def work(self, customers):
         producer, sent = self.company.producer(self._compression), []
@@ -52,6 +54,7 @@ class Payments(Feature):
         self.site.admin.delete_topics([TOPIC])
         self._markers = self._backups.restore_topic(TOPIC, backup, self._read)
         self._restored |= self._markers
+        self._sources[self._topic_id()] = backup.topic_ids[TOPIC]
         return f"deleted {TOPIC}, and restored it from backup {backup.number}"
 
     @step
@@ -81,6 +84,8 @@ class Payments(Feature):
         )
         self._markers -= chosen
         self.model.in_doubt |= chosen
+        for each in self._backups_of_lineage():
+            each.contents[TOPIC] -= chosen
         self.company.unproven[ticket] = chosen - self._restored
         self.company.await_none(self.differences)
         return f"{ticket} erases {TOPIC} {partition}:{first}-{last}{', by time too' * has_time}"
@@ -94,6 +99,16 @@ class Payments(Feature):
     def finish(self):
         for each in self._backups.backups:
             self._backups.restore_topic(TOPIC, each, self._read, f"{TOPIC}-{each.number}x")
+
+    def _backups_of_lineage(self):
+        """Yield the backups of this topic, and of those from which it was restored."""
+        topic_id = self._topic_id()
+        while topic_id is not None:
+            yield from (x for x in self._backups.backups if x.topic_ids[TOPIC] == topic_id)
+            topic_id = self._sources.get(topic_id)
+
+    def _topic_id(self):
+        return self.site.admin.describe_topics([TOPIC])[0].topic_id
 
     def _read(self, topic):
         return {_note(each) for each in self.site.read(topic)}

@@ -4,6 +4,7 @@ import sys
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+from django.core.management import call_command
 from django.tasks.exceptions import TaskResultDoesNotExist
 
 from tests.company.feature import OFFICER, Feature
@@ -22,7 +23,7 @@ class Receipts(Feature):
     def start(self):
         for each in (SENDER, WORKER):
             self.site.allow(each, "create,read,write topic django---states")
-        self.site.allow(SENDER, f"write topic {QUEUE}", "write topic __scheduled_records")
+            self.site.allow(each, f"write topic {QUEUE}", "write topic __scheduled_records")
         self.site.allow(
             WORKER,
             f"read topic {QUEUE}",
@@ -33,6 +34,7 @@ class Receipts(Feature):
         backoff = {f"share.retry.backoff{x}.ms": "3600000" for x in ("", ".max")}
         self.site.admin.create_queue(QUEUE, configs=backoff)
         self._task, self._sent = receipts.configure(self.site.profile(SENDER)), {}
+        call_command("migrate", verbosity=0)
         work = f"from {receipts.__name__} import work; work()"
         Program(self.site, WORKER, sys.executable, "-c", work).start()
 

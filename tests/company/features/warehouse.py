@@ -107,7 +107,8 @@ class Warehouse(Feature):
         yield "the worker's log", markers_in(self._worker.log.read_bytes())
 
     def _erased_rows(self):
-        if found := markers_in(self._dumped()) & self.model.erased:
+        erased = self.model.erased.union(*self.company.unproven.values())
+        if found := markers_in(self._dumped()) & erased:
             yield f"the restored warehouse still has {sorted(found)}"
 
     def _dumped(self, *options):
@@ -122,6 +123,7 @@ class Warehouse(Feature):
             *(*OTTLA, "connect", "up", "--port", port, "--config", login, "--json"),
             *("--heap", "400m"),
             JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # for a short life
+            OTTLA_BOOTSTRAP=self.site.cluster.bootstrap,
             OTTLA_KAFKA_BOOTSTRAP=self.site.cluster.kafka_bootstrap,
             OTTLA_CONNECT_WORKER=f"http://127.0.0.1:{port}",
         )

@@ -1,6 +1,7 @@
 """A Django project. As a program, it is the worker. Its results and errors quote its arguments."""
 
 import os
+from pathlib import Path
 
 import django
 from django.conf import settings
@@ -14,7 +15,13 @@ def configure(profile):
     """Return the task."""
     options = {"profile": profile, "store_results": True}
     backend = {"BACKEND": "ottla.django.OttlaBackend", "QUEUES": [QUEUE], "OPTIONS": options}
-    settings.configure(INSTALLED_APPS=["ottla.django"], TASKS={"default": backend})
+    database = {
+        "ENGINE": "django.db.backends.sqlite3",
+        "NAME": Path(profile).with_name("django.db"),
+    }
+    settings.configure(
+        INSTALLED_APPS=["ottla.django"], TASKS={"default": backend}, DATABASES={"default": database}
+    )
     django.setup()
     globals()["print_receipt"] = task(queue_name=QUEUE, takes_context=True)(print_receipt)
     return print_receipt
