@@ -20,6 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from ottla.erasing.digests import HINT_MASK, digest_of, hint_of
+from ottla.erasing.guessed_origins import guess_origins
 from ottla.erasing.origins import Decode, Origin, fingerprints_of, origins_in
 from ottla.erasing.rules import rules_of
 from ottla.erasing.selectors import SelectorIndex
@@ -63,6 +64,7 @@ class Eraser:
         self._rules = list(rules_of(erasures, topic_id, partition, takes_due=takes_due))
         self.end_offset: Final = max((rule.reach.end_offset for rule in self._rules), default=0)
         """No record from this offset on is erased."""
+        self._sources = {rule.selector.topic.name for rule in self._rules}
         self._by_kind = {
             kind: SelectorIndex((it.selector, it) for it in self._rules if it.topic.kind is kind)
             for kind in {rule.topic.kind for rule in self._rules}
@@ -145,7 +147,9 @@ class Eraser:
     def _origins(self, kind: ReachKind, record: Record, paths: set[str]) -> list[Origin]:
         """Return the records of named topics whose content a record has."""
         if kind is ReachKind.DERIVED:
-            return origins_in(record.headers)
+            return origins_in(record.headers) or guess_origins(
+                self._rules[0].topic.name, self._sources, record.key, record.value, record.headers
+            )
         content: Record | Payload | None = record
         stated: list[Origin] = []
         if kind is ReachKind.SCHEDULED:

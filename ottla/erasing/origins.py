@@ -16,7 +16,8 @@ from msgspec import Struct
 from ottla.erasing.fields import fields_of, fingerprint
 from ottla.record.builder import Headers
 
-HEADER: Final = "ottla.derived.from"
+HEADER_PREFIX: Final = "ottla.derived."
+HEADER: Final = f"{HEADER_PREFIX}from"
 
 FINGERPRINTS_MAX: Final = 1_000
 """For each of the key and the value, in a header. The most deeply nested fields are omitted."""
@@ -42,6 +43,8 @@ class Origin(Struct, frozen=True, kw_only=True, array_like=True, gc=False):
     key_fingerprints: bytes = b""
     value_fingerprints: bytes = b""
     """What :func:`fingerprints_of` returns for the decoded key and value."""
+    identity: bytes | None = None
+    """The :func:`~ottla.erasing.fields.identity_of` a key whose stored form is unknown."""
 
     def header(self) -> tuple[str, bytes]:
         """Return the header for a record that is derived from this one."""

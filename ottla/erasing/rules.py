@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from ottla.erasing.origins import Origin
+from ottla.erasing.origins import HEADER_PREFIX, Origin
 from ottla.erasing.selectors import Selector
 from ottla.model.derived_topics import has_internal_keys
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
@@ -57,7 +57,8 @@ class Rule(NamedTuple):
         """Return whether the records of a batch must be decoded, unless it compares keys."""
         if self.topic.kind is not ReachKind.NAMED:
             named = self.selector.topic
-            return named.name.encode() in records or named.topic_id.bytes in records
+            may_guess = named.name in self.topic.name and HEADER_PREFIX.encode() not in records
+            return may_guess or named.name.encode() in records or named.topic_id.bytes in records
         until_ms = self.selector.erasure.until_ms
         if until_ms is None or header.max_timestamp < until_ms:
             return True

@@ -47,6 +47,8 @@ class Selector:
         """Return whether the record's key alone is selected, whatever the value is."""
         if self.field:
             return self._has_any(origin.key_fingerprints)
+        if origin.identity is not None and self.has_identity(origin.identity):
+            return True
         return origin.key is not None and self.has(origin.key)
 
     def has_time(self, timestamp_ms: int | None) -> bool:
@@ -101,11 +103,14 @@ class SelectorIndex[T]:
         """The fields that any selector compares."""
         self._by_field_hint: defaultdict[int, list[T]] = defaultdict(list)
         self._ranges: list[T] = []
+        self._of_keys: list[T] = []
         for selector, value in entries:
             if selector.field:
                 self.paths.add(selector.field)
             if not selector.digests:
                 self._ranges.append(value)
+            elif not selector.field:
+                self._of_keys.append(value)
             by_hint = self._by_field_hint if selector.field else self.by_key_hint
             for hint in set(map(hint_in, selector.digests)):
                 by_hint[hint].append(value)
@@ -113,7 +118,9 @@ class SelectorIndex[T]:
     def candidates(self, origin: Origin) -> Iterator[T]:
         """Yield the values of all selectors that select ``origin``, and of a few others."""
         yield from self._ranges
-        if origin.key is not None:
+        if origin.identity is not None:  # which has no hint
+            yield from self._of_keys
+        elif origin.key is not None:
             yield from self.by_key_hint.get(hint_of(origin.key), ())
         if self.paths:
             fingerprints = origin.key_fingerprints + origin.value_fingerprints

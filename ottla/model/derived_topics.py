@@ -3,6 +3,9 @@
 from collections.abc import Mapping
 from typing import Final
 
+GRPC_SERVERS: Final = "ottla.grpc.servers"
+"""The read-only setting by which Kafka's clients see the gRPC addresses in such a topic."""
+
 _STATE_PREFIXES: Final = ("changelog__", "repartition__")
 _SET_ASIDE_PREFIXES: Final = ("late__", "unmatched__")
 

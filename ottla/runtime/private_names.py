@@ -67,8 +67,9 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "quixstreams for ottla.streams": {
         "quixstreams:Application": (
             "_assign_partitions _consumer _dataframe_registry _get_topic_manager "
-            "_on_processing_error _processing_context _producer _run_tracker _sink_manager "
-            "_state_manager _topic_manager _topic_manager_factory"
+            "_on_assign _on_processing_error _processing_context _producer "
+            "_revoke_state_partitions _run_tracker _sink_manager _state_manager _topic_manager "
+            "_topic_manager_factory"
         ),
         "quixstreams.core.stream:StreamFunction": "_resolve_branching",
         "quixstreams.dataframe:StreamingDataFrame": (
@@ -78,6 +79,8 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
             "_get_transaction _grace_ms _how _merger _prepare_join _register_store _store_name"
         ),
         "quixstreams.dataframe.joins.join_interval:IntervalJoin": "_backward_ms _forward_ms",
+        "quixstreams.dataframe.windows.base:MultiAggregationWindowMixin": "_aggregators",
+        "quixstreams.dataframe.windows.base:SingleAggregationWindowMixin": "_aggregator",
         "quixstreams.dataframe.windows.definitions:WindowDefinition": "_create_window",
         "quixstreams.dataframe.windows.session:SessionWindow": "_grace_ms _inactivity_gap_ms",
         "quixstreams.dataframe.windows.sliding:SlidingWindow": "_expired_windows",
@@ -88,12 +91,22 @@ PRIVATE_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "quixstreams.models:Topic": "_key_deserializer",
         "quixstreams.models:TopicManager": (
             "_admin _auto_create_topics _consumer_group _create_timeout _extra_config_imports "
-            "_format_nested_name _get_or_create_broker_topic _timeout"
+            "_format_nested_name _get_or_create_broker_topic _internal_name _timeout"
         ),
         "quixstreams.sinks:BatchingSink": "_batches",
+        "quixstreams.state:StateStoreManager": "_recovery_manager _state_dir",
+        "quixstreams.state.base:PartitionTransaction": (
+            "_deserialize_value _get_bytes _serialize_key _update_cache"
+        ),
+        "quixstreams.state.memory:MemoryStorePartition": "_state",
+        "quixstreams.state.recovery:RecoveryManager": "_generate_recovery_partitions",
+        "quixstreams.state.recovery:RecoveryPartition": "_store_partition",
         "quixstreams.state.rocksdb:RocksDBStore": "_partitions_dir",
+        "quixstreams.state.rocksdb:RocksDBStorePartition": (
+            "_changelog_producer _db _dumps _init_rocksdb _loads"
+        ),
         "quixstreams.state.rocksdb.timestamped:TimestampedPartitionTransaction": (
-            "_get_items _min_eligible_timestamps _partition _serialize_value"
+            "_ensure_bytes _get_items _min_eligible_timestamps _partition _serialize_value"
         ),
         "quixstreams.state.rocksdb.windowed.transaction:WindowedRocksDBPartitionTransaction": (
             "_get_items _latest_timestamps"

@@ -33,6 +33,7 @@ from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
 from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
+from ottla.streams.erasing import Erasing
 from ottla.streams.frame import Frame, Window
 from ottla.streams.instance import take_instance
 from ottla.streams.local_state import LocalState
@@ -118,6 +119,7 @@ class Application(QuixApplication):
         self._replay = Replay()
         self._checkpointer: Checkpointer | None = None
         self._local_state = LocalState(self)
+        self._erasing = Erasing(self, self._instance.directory, chosen, self._local_state)
         self._topology = Topology(self, SchemaDeserializer(self._schemas), self._replay)
         self._dataframe_registry.topology = self._topology  # where each Frame finds it
 
@@ -200,7 +202,7 @@ class Application(QuixApplication):
             )
         self._topic_manager.tighten_internal_topics()
         try:
-            with self._topology.running(), purging(self):
+            with self._topology.running(), purging(self), self._erasing.running():
                 results: list[dict[str, Any]] = super().run(*arguments, **settings)
         except PartitionAssignmentError as error:
             if isinstance(error.__cause__, OttlaError):  # which has the reason and the remedy
@@ -216,6 +218,14 @@ class Application(QuixApplication):
                 self._checkpointer.prepare(topic_partitions)
                 on_failure.pop_all()
         super()._assign_partitions(topic_partitions)
+
+    def _on_assign(self, consumer: object, topic_partitions: list[TopicPartition]) -> None:
+        super()._on_assign(consumer, topic_partitions)
+        self._erasing.has_assignment = True
+
+    def _revoke_state_partitions(self, topic_partitions: list[TopicPartition]) -> None:
+        self._erasing.has_assignment = False
+        super()._revoke_state_partitions(topic_partitions)
 
     def _get_topic_manager(self) -> TopicManager:
         self._topic_manager_factory = ClusterTopics

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from functools import partial
+from functools import partial, wraps
 from typing import Any, Final, Literal
 
 import msgspec
@@ -16,15 +16,19 @@ from quixstreams.models.topics.utils import merge_headers
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.framing import frame_of
 from ottla.streams.join_keys import On, join_key, key_of_event
-from ottla.streams.joins import EventQueue, Packed, TableJoin, UnorderedIntervalJoin
+from ottla.streams.joins import EventQueue, Packed, TableJoin
+from ottla.streams.lineage import current_trace
 from ottla.streams.old_rows import SweepStage
 from ottla.streams.set_aside import SetAside
-from ottla.streams.stages import Stage, header_list, now_ms, origin, set_origin
+from ottla.streams.stages import Stage, header_list, input_partition, now_ms, set_input_partition
+from ottla.streams.stream_joins import LatestJoin, UnorderedIntervalJoin
+from ottla.streams.texts import Shape, values_in
 from ottla.streams.topics import compaction_lag_ms, has_rows
 from ottla.streams.topology import Topology
+from ottla.streams.traced_state import Kind
 from ottla.streams.windows import WindowStage
 
-_ORIGIN_HEADER: Final = "ottla.origin"
+_PARTITION_HEADER: Final = "ottla.origin"
 _WEEK: Final = timedelta(days=7)
 
 
@@ -54,21 +58,50 @@ class Window:
 class Frame(StreamingDataFrame):
     """What ``Application.dataframe`` returns."""
 
+    def apply(self, func: Any, *, stateful: bool = False, **options: Any) -> Frame:
+        """Replace each value by the result of a function."""
+        func = _entering(func) if stateful else func
+        frame: Frame = super().apply(func, stateful=stateful, **options)
+        return frame
+
+    def update(self, func: Any, *, stateful: bool = False, **options: Any) -> Frame:
+        """Call a function with each value."""
+        super().update(_entering(func) if stateful else func, stateful=stateful, **options)
+        return self
+
+    def filter(self, func: Any, *, stateful: bool = False, **options: Any) -> Frame:
+        """Keep the values for which a function is true."""
+        func = _entering(func) if stateful else func
+        frame: Frame = super().filter(func, stateful=stateful, **options)
+        return frame
+
+    def tumbling_count_window(self, *arguments: Any, **settings: Any) -> Any:
+        """Define windows of a number of records that follow each other."""
+        return self._defined(super().tumbling_count_window(*arguments, **settings))
+
+    def hopping_count_window(self, *arguments: Any, **settings: Any) -> Any:
+        """Define windows of a number of records that overlap."""
+        return self._defined(super().hopping_count_window(*arguments, **settings))
+
+    def sliding_count_window(self, *arguments: Any, **settings: Any) -> Any:
+        """Define a window of a number of records that ends at each record."""
+        return self._defined(super().sliding_count_window(*arguments, **settings))
+
     def tumbling_window(self, *arguments: Any, **settings: Any) -> Any:
         """Define windows that follow each other."""
-        return _staged(super().tumbling_window(*arguments, **settings))
+        return self._defined(super().tumbling_window(*arguments, **settings))
 
     def hopping_window(self, *arguments: Any, **settings: Any) -> Any:
         """Define windows that overlap."""
-        return _staged(super().hopping_window(*arguments, **settings))
+        return self._defined(super().hopping_window(*arguments, **settings))
 
     def sliding_window(self, *arguments: Any, **settings: Any) -> Any:
         """Define a window that ends at each record."""
-        return _staged(super().sliding_window(*arguments, **settings))
+        return self._defined(super().sliding_window(*arguments, **settings))
 
     def session_window(self, *arguments: Any, **settings: Any) -> Any:
         """Define windows that end at a gap between records."""
-        return _staged(super().session_window(*arguments, **settings))
+        return self._defined(super().session_window(*arguments, **settings))
 
     def join_table(
         self,
@@ -161,7 +194,7 @@ class Frame(StreamingDataFrame):
             queue = EventQueue(self.__dataframe_clone__(stream=self.stream), f"{step}-events")
             queue.row_stages = self._topology.stages_before(right.stream, right.topics)
             left = self._followed_by(queue)
-        join = AsOfJoin("left", lambda *pair: pair, grace_ms, name)
+        join = LatestJoin("left", lambda *pair: pair, grace_ms, name)
         pairs = join.join(left, right)
         right._sweep(join, left)
         joined: Frame = pairs.apply(merge, expand=True, metadata=True)
@@ -189,7 +222,7 @@ class Frame(StreamingDataFrame):
         """Give the records another key."""
         grouped: Frame = super().group_by(*arguments, **settings)
         if grouped.topics != self.topics:
-            grouped = grouped.set_headers(_take_origin)
+            grouped = grouped.set_headers(_take_input_partition)
         return grouped
 
     def to_topic(self, topic: Any, key: Any = None) -> Frame:
@@ -206,13 +239,31 @@ class Frame(StreamingDataFrame):
 
     def _produce(self, topic: Topic, value: Any, key: Any, timestamp: int, headers: Any) -> None:
         if topic.is_repartition:
-            headers = merge_headers(header_list(headers), {_ORIGIN_HEADER: origin()})
+            headers = merge_headers(header_list(headers), {_PARTITION_HEADER: input_partition()})
+            headers += current_trace().lineage_of(value).headers
         super()._produce(topic, value, key, timestamp, headers)
 
     def _followed_by(self, stage: Stage[Any]) -> Frame:
         self._topology.add_stage(stage)
+        if isinstance(stage, EventQueue):
+            self._topology.stores[self.stream_id, stage.store_name] = Kind.PACKED, Shape()
         frame: Frame = self.__dataframe_clone__(stream=self.stream.add_function(stage))
         return frame
+
+    def _defined(self, definition: Any) -> Any:
+        """Note what a window keeps, and make one that goes by time a :class:`Window`."""
+        create = definition._create_window
+
+        def create_window(**aggregation: Any) -> Any:
+            window = create(**aggregation)
+            shape = Shape.of_window(window)
+            self._topology.stores[self.stream_id, window.name] = Kind.WINDOWS, shape
+            if shape.has_texts:
+                window.process_window = _entering(window.process_window, bool(shape.picked))
+            return Window(window) if isinstance(window, TimeWindow) else window
+
+        definition._create_window = create_window
+        return definition
 
     def _inputs(self) -> list[Topic]:
         """Return the topics that feed this stream, and that the application does not write."""
@@ -243,25 +294,31 @@ class Frame(StreamingDataFrame):
     def _send_to_join(self, topic: Topic, pack: Any) -> None:
         """Add a branch that writes with the time of day, so that retention spares old rows."""
 
-        def send(packed: Packed) -> list[object]:
-            key = packed.join_key.for_partitioning() if packed.join_key else None
-            value = msgspec.msgpack.encode(packed)
-            self._producer.produce(topic.name, value, key, timestamp=now_ms())
+        def send(value: Any, *metadata: Any) -> list[object]:
+            for packed in pack(value, *metadata):
+                key = packed.join_key.for_partitioning() if packed.join_key else None
+                headers = current_trace().lineage_of(value).headers
+                encoded = msgspec.msgpack.encode(packed)
+                self._producer.produce(topic.name, encoded, key, headers, timestamp=now_ms())
             return []
 
-        self.apply(pack, expand=True, metadata=True).apply(send, expand=True)
+        self.apply(send, expand=True, metadata=True)
         self._topology.add_writer(topic, self.stream, self.topics)
 
 
-def _staged(definition: Any) -> Any:
-    """Make the aggregations of a window's definition return a :class:`Window`."""
-    create = definition._create_window
-    definition._create_window = lambda **aggregation: Window(create(**aggregation))
-    return definition
+def _entering(step: Any, with_numbers: bool = False) -> Any:  # noqa: FBT001, FBT002
+    """Make a step with state tell the record's trace which texts it receives."""
+
+    @wraps(step)
+    def enter(value: Any, *arguments: Any, **options: Any) -> Any:
+        current_trace().enter(values_in(value, with_numbers=with_numbers))
+        return step(value, *arguments, **options)
+
+    return enter
 
 
-def _take_origin(_value: Any, _key: Any, _timestamp_ms: int, headers: Any) -> list[Any]:
+def _take_input_partition(_value: Any, _key: Any, _timestamp_ms: int, headers: Any) -> list[Any]:
     for name, value in headers:
-        if name == _ORIGIN_HEADER:
-            set_origin(value.decode())
-    return [header for header in headers if header[0] != _ORIGIN_HEADER]
+        if name == _PARTITION_HEADER:
+            set_input_partition(value.decode())
+    return [header for header in headers if header[0] != _PARTITION_HEADER]

@@ -35,12 +35,12 @@ class History:
     def __init__(self) -> None:
         self._replays: dict[str, _Replay] = {}
 
-    def observe(self, origin: str, timestamp_ms: int, now_ms: int, *, is_overdue: bool) -> None:
+    def observe(self, partition: str, timestamp_ms: int, now_ms: int, *, is_overdue: bool) -> None:
         """Note a record that a window has accepted."""
-        replay = self._replays.get(origin)
+        replay = self._replays.get(partition)
         if replay is None:
             if is_overdue:
-                self._replays[origin] = _Replay(now_ms, deque([(now_ms, timestamp_ms)]))
+                self._replays[partition] = _Replay(now_ms, deque([(now_ms, timestamp_ms)]))
             return
         if is_overdue:
             replay.overdue_at_ms = now_ms
@@ -55,9 +55,9 @@ class History:
     def limit(self, watermark_ms: int, until_ms: int) -> int:
         """Lower a watermark to the slowest replay, given that all before ``until_ms`` is read."""
         horizon_ms = until_ms - HISTORY_PAUSE_MS
-        for origin, replay in list(self._replays.items()):
+        for partition, replay in list(self._replays.items()):
             if replay.overdue_at_ms <= horizon_ms:
-                del self._replays[origin]
+                del self._replays[partition]
                 continue
             while replay.samples and replay.samples[0][0] <= horizon_ms:
                 replay.passed_ms = max(replay.passed_ms, replay.samples.popleft()[1])

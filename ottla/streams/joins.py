@@ -12,16 +12,18 @@ from __future__ import annotations
 
 import json
 import time
+from functools import partial
 from typing import Any
 
 import msgspec
 from quixstreams.context import copy_context, message_context, set_message_context
 from quixstreams.dataframe import StreamingDataFrame
-from quixstreams.dataframe.joins.join_interval import IntervalJoin, drop_headers
 from quixstreams.models import TopicManager
 from quixstreams.models.messagecontext import MessageContext
+from quixstreams.state.serialization import encode_integer_pair
 
 from ottla.streams.join_keys import JoinKey
+from ottla.streams.lineage import Lineage, current_trace, tracing
 from ottla.streams.old_rows import Sweep
 from ottla.streams.progress import Watermark
 from ottla.streams.set_aside import SetAside
@@ -30,10 +32,12 @@ from ottla.streams.stages import (
     UNDER_WAY_MS,
     Stage,
     header_list,
+    input_partition,
     now_ms,
-    origin,
-    set_origin,
+    set_input_partition,
 )
+from ottla.streams.stream_joins import joined_lineage
+from ottla.streams.traced_state import OWN_FAMILY, tracer_of
 
 
 class Packed(msgspec.Struct, array_like=True):
@@ -43,14 +47,14 @@ class Packed(msgspec.Struct, array_like=True):
     key: bytes
     timestamp_ms: int
     headers: list[tuple[str, Any]]
-    origin: str
+    input_partition: str
     join_key: JoinKey | None = None
     is_row: bool = False
 
     @classmethod
     def of(cls, value: object, key: object, timestamp_ms: int, headers: Any) -> Packed:
         """Pack the current record."""
-        return cls(_pack(value), _pack(key), timestamp_ms, header_list(headers), origin())
+        return cls(_pack(value), _pack(key), timestamp_ms, header_list(headers), input_partition())
 
 
 class _Queued(msgspec.Struct, array_like=True):
@@ -82,7 +86,8 @@ class EventQueue(Stage[_Memory]):
 
     def receive(self, value: Any, key: Any, timestamp_ms: int, headers: Any) -> None:
         """Queue an event."""
-        self._append(Packed.of(value, key, timestamp_ms, headers))
+        with tracing(partial(current_trace().lineage_of, value)):
+            self._append(Packed.of(value, key, timestamp_ms, headers))
 
     def is_waiting(self) -> bool:
         """Return whether events are queued, unless they wait for a snapshot."""
@@ -112,15 +117,20 @@ class EventQueue(Stage[_Memory]):
             if time.monotonic() > deadline_s:
                 return None
             stored = transaction.get_bytes(b"%d" % head, **OWN_STATE)
+            if stored is None:  # it was erased
+                head += 1
+                transaction.set(b"head", head, **OWN_STATE)
+                continue
             queued = msgspec.msgpack.decode(stored, type=_Queued)
             if queued.due_ms > self.mark.until_ms:
                 break
             if min(queued.event.timestamp_ms, queued.due_ms) >= rows_ms:
                 break
+            lineage = tracer_of(transaction).lineage_at((OWN_FAMILY, b"%d" % head)) or Lineage()
             transaction.delete(b"%d" % head, **OWN_STATE)
             head += 1
             transaction.set(b"head", head, **OWN_STATE)
-            copy_context().run(self._resume, queued)
+            copy_context().run(self._resume, queued, lineage)
         memory.is_empty = head == tail
         if memory.is_empty:
             memory.results, memory.next_results = self.watermark, None
@@ -131,11 +141,12 @@ class EventQueue(Stage[_Memory]):
             memory.next_results = (tail, self.watermark)
         return memory.results
 
-    def _resume(self, queued: _Queued) -> None:
+    def _resume(self, queued: _Queued, lineage: Lineage) -> None:
         partition = message_context().partition
         set_message_context(MessageContext(queued.topic, partition, queued.offset, size=0))
-        set_origin(queued.event.origin)
-        self._release(queued.event)
+        set_input_partition(queued.event.input_partition)
+        with tracing(lambda: lineage):
+            self._release(queued.event)
 
     def _release(self, event: Packed) -> None:
         self._pass_on(_unpack(event.value), _unpack(event.key), event.timestamp_ms, event.headers)
@@ -177,50 +188,31 @@ class TableJoin(EventQueue):
         columns: list[str] = self._transaction().get(b"columns", default=[], **OWN_STATE)
         return columns
 
-    def _row_of(self, event: Packed) -> Any:
+    def _row_of(self, event: Packed) -> tuple[Any, bytes]:
+        """Return the event's row, or ``None``, and the key under which that version is stored."""
         if event.join_key is None:
-            return None
+            return None, b""
         versions = self._transaction().as_state(event.join_key.in_order_of(self._columns()))
         current = versions.iter_windows(start_to_ms=event.timestamp_ms, backwards=True)
         found = next(current, None) or next(versions.iter_windows(), None)
-        return None if found is None else _unpack(found[1].encode())
+        if found is None:
+            return None, b""
+        bounds, packed, prefix = found
+        if bounds[0] < versions.get_latest_timestamp() <= event.timestamp_ms:
+            return None, b""  # the latest version was erased, which makes no older one current
+        return _unpack(packed.encode()), b"%s|%s" % (prefix, encode_integer_pair(*bounds))
 
     def _release(self, event: Packed) -> None:
-        value, key, row = _unpack(event.value), _unpack(event.key), self._row_of(event)
+        value, key = _unpack(event.value), _unpack(event.key)
+        row, row_key = self._row_of(event)
         if row is None and not self._is_left:
             reason = "the table has no row with its key" if event.join_key else "it has no key"
             self._unmatched.add(value, key, event.timestamp_ms, event.headers, reason)
             return
         if row is None:
             self._unmatched.counter.inc()
-        self._pass_on((value, row), key, event.timestamp_ms, event.headers)
-
-
-class UnorderedIntervalJoin(IntervalJoin):
-    """Quix Streams' interval join looks only back in time; this one looks both ways."""
-
-    def _prepare_join(
-        self, left: StreamingDataFrame, right: StreamingDataFrame
-    ) -> StreamingDataFrame:
-        self._register_store(left, keep_duplicates=True)
-        self._register_store(right, keep_duplicates=True)
-
-        def side(own: StreamingDataFrame, other: StreamingDataFrame, name: str) -> Any:
-            step = 1 if name == "left" else -1
-            before_ms, after_ms = (self._backward_ms, self._forward_ms)[::step]
-
-            def pair(value: Any, key: Any, timestamp_ms: int, _: Any) -> list[Any]:
-                self._get_transaction(own).set_for_timestamp(timestamp_ms, value, key)
-                partners = self._get_transaction(other).get_interval(
-                    timestamp_ms - before_ms, timestamp_ms + after_ms + 1, key
-                )
-                if not partners and self._how in (name, "outer"):
-                    partners = [None]
-                return [self._merger(*(value, partner)[::step]) for partner in partners]
-
-            return own.set_headers(drop_headers).apply(pair, expand=True, metadata=True)
-
-        return side(left, right, "left").concat(side(right, left, "right"))
+        with tracing(joined_lineage(value, self._transaction(), None if row is None else row_key)):
+            self._pass_on((value, row), key, event.timestamp_ms, event.headers)
 
 
 def _pack(part: object) -> bytes:

@@ -48,7 +48,7 @@ class LocalState:
         self._unused_since_s = {path: known.get(path, now_s) for path, _ in self._unused()}
         for path, since_s in self._unused_since_s.items():
             if now_s - since_s >= UNUSED_S:
-                _remove(path, "the partition belongs to another instance")
+                remove_directory(path, "the partition belongs to another instance")
 
     def discard_stale(self) -> None:
         """Remove state that may have missed a tombstone, which compaction has since removed."""
@@ -56,7 +56,22 @@ class LocalState:
             kept_ms = int(changelog.broker_config.extra_config["delete.retention.ms"])
             # While a store is open, each cleaning adds a file to its directory.
             if time.time() - path.stat().st_mtime > kept_ms / 1000:
-                _remove(path, "it is older than its changelog's tombstones")
+                remove_directory(path, "it is older than its changelog's tombstones")
+
+    def discard_abandoned(self) -> None:
+        """Remove the stores that the program no longer has, if changelogs can restore them."""
+        own = {store._partitions_dir for store in self._stores()}
+        for path in self.closed_directories():
+            if path.parent not in own and self._app._state_manager.using_changelogs:
+                remove_directory(path, "the program no longer has this store")
+
+    def closed_directories(self) -> list[Path]:
+        """Return the directories of all partitions of stores that are not open."""
+        opened = {Path(it.path) for store in self._stores() for it in store.partitions.values()}
+        root = self._app._state_manager._state_dir
+        for interrupted in list(root.glob("*/*/removed")):
+            shutil.rmtree(interrupted)
+        return [path for path in root.glob("*/*/*/") if path not in opened]
 
     def _stores(self) -> Iterator[RocksDBStore]:
         for stores in self._app._state_manager.stores.values():
@@ -88,7 +103,8 @@ def _rewrite_old_files(partition: Any, lag_ms: int) -> None:
         family.set_options(options)
 
 
-def _remove(path: Path, reason: str) -> None:
+def remove_directory(path: Path, reason: str) -> None:
+    """Remove the local state of one partition of a store."""
     _log.info("removing the local state in %s, because %s", path, reason)
     # Renamed first, so that a crash cannot leave half a store to be opened.
     removed = path.with_name("removed")

@@ -44,7 +44,9 @@ class Sweep(msgspec.Struct):
             if row != previous and time.monotonic() > deadline_s:
                 self.next_key = key
                 return
-            is_outdated = timestamp_ms <= cutoff_ms and (row == previous or value == deleted)
+            is_outdated = timestamp_ms <= cutoff_ms and (
+                row == previous or value == deleted or timestamp_ms < _latest_ms(transaction, row)
+            )
             if is_outdated and row != cleaned:
                 _remove_versions(transaction, row, cutoff_ms, deleted)
                 cleaned = row
@@ -52,15 +54,25 @@ class Sweep(msgspec.Struct):
         self.next_key, self.starts_s = b"", time.monotonic() + cleaning_interval_s(kept_ms)
 
 
+def _latest_ms(transaction: Any, row: bytes) -> int:
+    """Return the timestamp of a row's latest version in ``join_table``, even if it was erased."""
+    if isinstance(transaction, TimestampedPartitionTransaction):
+        return 0
+    return int(transaction.get_latest_timestamp(row))
+
+
 def _remove_versions(transaction: Any, row: bytes, cutoff_ms: int, deleted: bytes) -> None:
-    """Remove the versions that were replaced by then, and the whole row if it was deleted."""
+    """Remove the versions that were replaced by then, and a deleted or erased row as a whole."""
     versions = [
         (parsed[1:], value)
         for key, value in transaction._get_items(0, 2**63, row)
         if (parsed := parse_window_key(key))[0] == row
     ]
     old = [place for place, _ in versions if place[0] <= cutoff_ms]
-    is_gone = bool(old) and len(old) == len(versions) and versions[-1][1] == deleted
+    is_gone = False
+    if old and len(old) == len(versions):
+        is_erased = old[-1][0] < _latest_ms(transaction, row) <= cutoff_ms
+        is_gone = is_erased or versions[-1][1] == deleted
     for place in old if is_gone else old[:-1]:
         transaction.delete(encode_integer_pair(*place), row)
     if is_gone:  # the store also notes a timestamp under each row's key

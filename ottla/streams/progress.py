@@ -116,7 +116,7 @@ class Progress:
                     self._report(f"the progress cannot be determined: {error.args[0].str()}")
 
     def _consumer(self, settings: Mapping[str, int]) -> Consumer:
-        return _consumer(self._connection, self._group, settings)
+        return reader(self._connection, self._group, settings)
 
     def _look(self, admin: AdminClient, consumer: Consumer, announcements: Consumer) -> None:
         began_ms = time.time_ns() // 1_000_000
@@ -142,8 +142,8 @@ class Progress:
         sizes = dict(self._inputs.topics)
         # A table is described no later than its first row is committed, so look at rows first.
         filled = {each for each in awaited if _has_record(admin, consumer, each, sizes[each])}
-        with closing(self._consumer({"fetch.wait.max.ms": 10})) as reader:
-            described = captured_tables(_descriptions(admin, reader))
+        with closing(self._consumer({"fetch.wait.max.ms": 10})) as describing:
+            described = captured_tables(_descriptions(admin, describing))
         complete = {
             topic
             for topic in awaited
@@ -178,7 +178,8 @@ class Progress:
             _log.warning("windows and joins are waiting, because %s", obstacle)
 
 
-def _consumer(connection: Mapping[str, Any], group: str, settings: Mapping[str, int]) -> Consumer:
+def reader(connection: Mapping[str, Any], group: str, settings: Mapping[str, Any]) -> Consumer:
+    """Return a consumer that is assigned its partitions, and reports their ends."""
     return Consumer(
         {
             **connection,
@@ -194,7 +195,7 @@ def _consumer(connection: Mapping[str, Any], group: str, settings: Mapping[str, 
 
 def probing_consumer(connection: Mapping[str, Any], group: str) -> Consumer:
     """Return a consumer that fetches little: one record shows that a partition has some left."""
-    return _consumer(connection, group, {"fetch.message.max.bytes": 1024, "fetch.wait.max.ms": 10})
+    return reader(connection, group, {"fetch.message.max.bytes": 1024, "fetch.wait.max.ms": 10})
 
 
 def _has_record(admin: AdminClient, consumer: Consumer, topic: str, size: int) -> bool:
@@ -203,7 +204,7 @@ def _has_record(admin: AdminClient, consumer: Consumer, topic: str, size: int) -
     consumer.assign([TopicPartition(*each, OFFSET_BEGINNING) for each in unseen])
     try:
         while unseen and (message := consumer.poll(ANSWER_TIMEOUT_S)):
-            if not _is_end(message):
+            if not is_end(message):
                 return True
             unseen.discard((topic, message.partition()))
         return False
@@ -222,7 +223,7 @@ def _descriptions(admin: AdminClient, consumer: Consumer) -> list[tuple[bytes, b
     consumer.assign([TopicPartition(TABLES_TOPIC, 0, OFFSET_BEGINNING)])
     pairs = []
     while message := consumer.poll(ANSWER_TIMEOUT_S):
-        if not _is_end(message):
+        if not is_end(message):
             pairs.append((message.key(), message.value()))
         elif message.offset() >= end:
             return pairs
@@ -230,7 +231,8 @@ def _descriptions(admin: AdminClient, consumer: Consumer) -> list[tuple[bytes, b
     raise KafkaException(KafkaError(KafkaError.REQUEST_TIMED_OUT, reason))
 
 
-def _is_end(message: Message) -> bool:
+def is_end(message: Message) -> bool:
+    """Return whether a message marks the end of its partition; raise if it is an error."""
     error = message.error()
     if error is not None and error.code() != KafkaError._PARTITION_EOF:
         raise KafkaException(error)
@@ -261,7 +263,7 @@ def with_records(consumer: Consumer, ends: Offsets, committed: Offsets) -> Offse
         partition = (message.topic(), message.partition())
         unseen.discard(partition)
         # A transaction that is open ends the partition before its end.
-        if _is_end(message) and message.offset() >= ends[partition]:
+        if is_end(message) and message.offset() >= ends[partition]:
             left.pop(partition, None)
     consumer.unassign()
     return left

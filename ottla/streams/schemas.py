@@ -47,6 +47,7 @@ from ottla.schemas.codec.framing import frame_of, looks_like_json
 from ottla.schemas.codec.json_values import check_untyped, encode
 from ottla.schemas.codec.reviewing import review_json
 from ottla.schemas.codec.second_attempt import write_again
+from ottla.streams.connection import credentials, tls_files
 
 TIMEOUT_MS: Final = 60_000
 """How long a record waits for the registry. Then the application stops, and resumes there."""
@@ -57,7 +58,6 @@ _TIMEOUTS: Final[dict[str, Any]] = {
     "request_timeout_ms": TIMEOUT_MS,
     "connect_timeout_ms": TIMEOUT_MS,
 }
-_TLS_FILES: Final = ("ssl.ca.location", "ssl.certificate.location", "ssl.key.location")
 
 
 class Schemas:
@@ -86,15 +86,8 @@ class Schemas:
             if "bootstrap_servers" in values or "kafka_bootstrap_servers" not in values:
                 options = {"bootstrap_servers": LOCAL_BOOTSTRAP, **self._profile.options()}
                 return SchemaRegistry.of_cluster(**options, **_TIMEOUTS)
-        kafka, next_token = self._kafka, self._kafka.get("oauth_cb")
-        return SchemaRegistry(
-            ",".join(_advertised_urls(kafka)),
-            username=kafka.get("sasl.username"),
-            password=kafka.get("sasl.password"),
-            token=None if next_token is None else lambda: str(next_token("")[0]),
-            **_TIMEOUTS,
-            **self._tls_files(),
-        )
+        urls = ",".join(_advertised_urls(self._kafka))
+        return SchemaRegistry(urls, **credentials(self._kafka), **_TIMEOUTS)
 
     @cached_property
     def writer(self) -> SchemaWriter:
@@ -120,11 +113,8 @@ class Schemas:
         return SchemaRegistryClientConfig(
             url=",".join(_call(self.registry.urls())),
             basic_auth_user_info=None if user is None else f"{user}:{password}",
-            **self._tls_files(),
+            **tls_files(self._kafka),
         )
-
-    def _tls_files(self) -> dict[str, Any]:
-        return {name.replace(".", "_"): self._kafka.get(name) for name in _TLS_FILES}
 
 
 class SchemaDeserializer(Deserializer):

@@ -13,6 +13,7 @@ from quixstreams.context import message_context
 from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.models.topics.utils import merge_headers
 
+from ottla.streams.lineage import current_trace
 from ottla.streams.stages import header_list
 from ottla.streams.topics import own_topic
 
@@ -56,7 +57,7 @@ class SetAside:
             self._topic,
             _readable(value),
             _readable(key),
-            merge_headers(header_list(headers), added),
+            merge_headers(header_list(headers), added) + current_trace().lineage_of(value).headers,
         )
         self.counter.inc()
         self._count += 1

@@ -23,6 +23,7 @@ from quixstreams.models import Row
 from quixstreams.models.messagecontext import MessageContext
 
 from ottla.streams.progress import Mark, Watermark
+from ottla.streams.traced_state import OWN_FAMILY
 
 _log = logging.getLogger(__name__)
 
@@ -30,21 +31,21 @@ UNDER_WAY_MS: Final = 5_000
 """So long after its timestamp may a record arrive: its producer gathers a batch, or tries again
 because a broker has died. What comes later needs the window's ``grace_ms``."""
 
-OWN_STATE: Final[dict[str, Any]] = {"prefix": b"", "cf_name": "ottla"}
+OWN_STATE: Final[dict[str, Any]] = {"prefix": b"", "cf_name": OWN_FAMILY}
 """The place in a store for values that belong to no key."""
 
-_origin: Final[ContextVar[str]] = ContextVar("origin", default="")
+_input_partition: Final[ContextVar[str]] = ContextVar("input_partition", default="")
 
 
-def origin() -> str:
+def input_partition() -> str:
     """Return the input partition of the current record, also after a repartition topic."""
     context = message_context()
-    return _origin.get() or f"{context.topic}/{context.partition}"
+    return _input_partition.get() or f"{context.topic}/{context.partition}"
 
 
-def set_origin(name: str) -> None:
+def set_input_partition(name: str) -> None:
     """Name the input partition of the current record."""
-    _origin.set(name)
+    _input_partition.set(name)
 
 
 def header_list(headers: Any) -> list[tuple[str, Any]]:
@@ -74,7 +75,7 @@ class Stage[MemoryT](StreamFunction):
         self.on_error: Callable[[Exception, Row, logging.Logger], bool] = lambda *_: False
         self.mark = Mark()
         self.watermark = Watermark()
-        self._store_name = store_name
+        self.store_name = store_name
         self._memories: dict[Any, MemoryT] = {}
         self._turns: dict[Any, int] = {}
         """Of each partition of the store, the number of the last turn that changed it."""
@@ -156,13 +157,13 @@ class Stage[MemoryT](StreamFunction):
     def _partitions(self) -> dict[int, Any]:
         manager = self.frame.processing_context.state_manager
         partitions: dict[int, Any] = manager.get_store(
-            self.frame.stream_id, self._store_name
+            self.frame.stream_id, self.store_name
         ).partitions
         return partitions
 
     def _transaction(self) -> Any:
         return self.frame.processing_context.checkpoint.get_store_transaction(
-            self.frame.stream_id, message_context().partition, self._store_name
+            self.frame.stream_id, message_context().partition, self.store_name
         )
 
     def _memory(self) -> MemoryT:

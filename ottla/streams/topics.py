@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import logging
 import time
+from base64 import b64decode
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from quixstreams.models import Topic, TopicConfig, TopicManager
 from quixstreams.models.topics.exceptions import TopicNotFoundError
@@ -73,6 +74,18 @@ class ClusterTopics(TopicManager):
         """Return the topic with the changes of a state."""
         limits = self._limits_of_changelog()
         return super().changelog_topic(*args, config=_copied(config, limits), **others)
+
+    def ids_of(self, names: Iterable[str]) -> dict[str, bytes]:
+        """Return the ids of those of the topics that exist."""
+        admin, ids = self._admin.admin_client, {}
+        asked = admin.describe_topics(TopicCollection(list(names)), request_timeout=self._timeout)
+        for name, response in asked.items():
+            try:
+                ids[name] = b64decode(f"{response.result().topic_id}==", b"-_")
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    raise
+        return ids
 
     def tighten_internal_topics(self) -> None:
         """Pass the limit on to internal topics that were created before it was set."""

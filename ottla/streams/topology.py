@@ -17,7 +17,9 @@ from quixstreams.models import Deserializer, Topic
 from ottla.streams.progress import Inputs, Mark, Progress
 from ottla.streams.replay import Replay
 from ottla.streams.stages import Stage
+from ottla.streams.texts import Shape
 from ottla.streams.topics import own_topic
+from ottla.streams.traced_state import Kind
 
 TURN_S: Final = 0.2
 """How long stages may pass on results before the application polls and commits again."""
@@ -34,6 +36,8 @@ class Topology:
         self._stages: list[Stage[Any]] = []
         self._writers: dict[str, list[tuple[Stream, Sequence[Topic]]]] = defaultdict(list)
         self.tables: set[str] = set()
+        self.stores: dict[tuple[str, str], tuple[Kind, Shape]] = {}
+        """What the stores of windows and queues hold, by stream and name."""
         self._progress: Progress | None = None
         self._finished: Mark | None = None
         """The last mark for which all stages have passed on everything."""

@@ -16,6 +16,7 @@ import sys
 import time
 from collections.abc import Iterable
 from contextvars import ContextVar
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
@@ -28,9 +29,11 @@ from quixstreams.dataframe.windows.time_based import FixedTimeWindow, TimeWindow
 from quixstreams.models.serializers import BytesDeserializer
 
 from ottla.streams.history import History
+from ottla.streams.lineage import Lineage, tracing
 from ottla.streams.progress import Watermark
 from ottla.streams.set_aside import SetAside
-from ottla.streams.stages import OWN_STATE, UNDER_WAY_MS, Stage, now_ms, origin
+from ottla.streams.stages import OWN_STATE, UNDER_WAY_MS, Stage, input_partition, now_ms
+from ottla.streams.traced_state import tracer_of
 
 closing_window: Final[ContextVar[str]] = ContextVar("closing_window", default="")
 """While a final result is passed on: a name for its window and key."""
@@ -177,7 +180,7 @@ class WindowStage(Stage[_Memory]):
                 return
         else:
             is_overdue = timestamp_ms < self.watermark.timestamp_ms - self._grace_ms
-            memory.history.observe(origin(), timestamp_ms, now_ms(), is_overdue=is_overdue)
+            memory.history.observe(input_partition(), timestamp_ms, now_ms(), is_overdue=is_overdue)
         memory.newest_ms = max(memory.newest_ms, timestamp_ms)
         self._note_open(memory, start_ms, end_ms)
         if memory.has_bytes_keys is not isinstance(key, bytes):
@@ -232,9 +235,10 @@ class WindowStage(Stage[_Memory]):
             if time.monotonic() > deadline_s:
                 return None
             prefix = memory.prefixes[-1]
-            if self._close_some(memory, prefix, due_ms):
-                self._kind.forget(transaction.as_state(prefix), overtaken_ms)
-                memory.prefixes.pop()
+            with tracing(partial(_lineage_of_results, transaction, prefix)):
+                if self._close_some(memory, prefix, due_ms):
+                    self._kind.forget(transaction.as_state(prefix), overtaken_ms)
+                    memory.prefixes.pop()
         if self._is_final:
             passed_ms = min(passed_ms, memory.due_ms - 1)
         results_ms = passed_ms - self._kind.length_ms
@@ -274,3 +278,7 @@ class WindowStage(Stage[_Memory]):
         is_bytes = isinstance(self.frame.topics[0]._key_deserializer, BytesDeserializer)
         default = is_bytes and not is_grouped
         return bool(self._transaction().get(b"has bytes keys", default=default, **OWN_STATE))
+
+
+def _lineage_of_results(transaction: Any, prefix: bytes) -> Lineage:
+    return tracer_of(transaction).lineage_of_key(prefix) or Lineage()

@@ -3,6 +3,7 @@
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 from prometheus_client import REGISTRY
 
@@ -64,3 +65,19 @@ def run_beside(app, steps):
 
 def soon(condition):
     wait_until(condition, timeout_s=PATIENCE_S, interval_s=0.2)
+
+
+def files_with(text, *directories):
+    """Search again if a file has come or gone meanwhile, since the value may have moved."""
+
+    def files():
+        return {path for directory in directories for path in directory.rglob("*")}
+
+    while True:
+        with suppress(FileNotFoundError):
+            listed = files()
+            found = [
+                each for each in listed if each.is_file() and text.encode() in each.read_bytes()
+            ]
+            if files() == listed:
+                return found

@@ -1,7 +1,6 @@
 """The value of a deleted row leaves an application's state and its internal topics."""
 
 import os
-from contextlib import suppress
 
 import pytest
 
@@ -25,7 +24,7 @@ pytestmark = [
 pytest.importorskip("quixstreams")
 
 from ottla.streams.local_state import UNUSED_S  # noqa: E402
-from tests.streams.sites import run_beside, soon  # noqa: E402
+from tests.streams.sites import files_with, run_beside, soon  # noqa: E402
 
 LAG = "max.compaction.lag.ms"
 DELETED = "Zq8vXw1KpL5nRt7YbM3c"
@@ -39,19 +38,7 @@ def create_customers(site, **configs):
 
 
 def holders(*directories):
-    """Search again if a file has come or gone meanwhile, since the value may have moved."""
-
-    def files():
-        return {path for directory in directories for path in directory.rglob("*")}
-
-    while True:
-        with suppress(FileNotFoundError):
-            listed = files()
-            found = [
-                each for each in listed if each.is_file() and DELETED.encode() in each.read_bytes()
-            ]
-            if files() == listed:
-                return found
+    return files_with(DELETED, *directories)
 
 
 def delete_and_wait(site):

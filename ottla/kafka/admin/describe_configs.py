@@ -1,6 +1,9 @@
 """``DescribeConfigs``: the settings of topics and of this broker, with their sources.
 
 A broker's log is described as one logger, ``root``, whose level is that of ``diagnostics.level``.
+
+The internal topics of a stream application also state the brokers' gRPC addresses. An application
+that has only a Kafka address needs them for erasures, and may describe no other resource.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ from typing import Final
 
 from ottla.cluster.api.admin import DescribedConfig
 from ottla.cluster.api.services import Services
+from ottla.config.addresses import Address
 from ottla.kafka.admin.config_entries import (
     BROKER_LOGGER,
     TYPE_CODES,
@@ -18,7 +22,8 @@ from ottla.kafka.admin.config_entries import (
 )
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.acls import CLUSTER, Operation
-from ottla.model.administration import ConfigResource, ConfigResourceType
+from ottla.model.administration import ConfigResource, ConfigResourceType, ConfigSource
+from ottla.model.derived_topics import GRPC_SERVERS, has_internal_keys
 from ottla.model.errors import (
     InvalidRequestError,
     OttlaError,
@@ -52,26 +57,32 @@ class DescribeConfigsHandler:
     def __init__(self, services: Services) -> None:
         self._access = services.access
         self._configs = services.configs
+        self._cluster = services.cluster
 
     async def __call__(
-        self, _context: RequestContext, request: DescribeConfigsRequest
+        self, context: RequestContext, request: DescribeConfigsRequest
     ) -> DescribeConfigsResponse:
         """Answer for each resource, with a break for others among many."""
         response = DescribeConfigsResponse()
         async for resource in paced(request.resources[:DESCRIBED_RESOURCES_MAX]):
-            response.results.append(self._answer(resource, request))
+            response.results.append(self._answer(context, resource, request))
         for resource in request.resources[DESCRIBED_RESOURCES_MAX:]:
             response.results.append(_too_many(resource))
         return response
 
     def _answer(
-        self, requested: DescribeConfigsResource, request: DescribeConfigsRequest
+        self,
+        context: RequestContext,
+        requested: DescribeConfigsResource,
+        request: DescribeConfigsRequest,
     ) -> DescribeConfigsResult:
         result = DescribeConfigsResult(
             resource_type=requested.resource_type, resource_name=requested.resource_name
         )
         try:
             result.configs = self._described(requested, request)
+            if _is_of_application(requested):
+                result.configs.append(self._grpc_servers(context.connection.listener))
         except OttlaError as error:
             # A broker that is not this one is a request gone astray; Kafka has no code for it.
             code = InvalidRequestError.code if isinstance(error, ResourceNotFoundError) else None
@@ -93,6 +104,16 @@ class DescribeConfigsHandler:
         resource = resource_of(requested.resource_type, requested.resource_name)
         return [_entry(entry, request) for entry in self._entries(resource, keys or ())]
 
+    def _grpc_servers(self, listener: str) -> DescribeConfigsResourceResult:
+        endpoints = (each.grpc_endpoint(listener) for each in self._cluster.image.brokers.values())
+        return DescribeConfigsResourceResult(
+            name=GRPC_SERVERS,
+            value=",".join(str(Address(each.host, each.port)) for each in endpoints),
+            config_source=ConfigSource.DEFAULT_CONFIG.value,
+            read_only=True,
+            config_type=_TYPE_UNKNOWN,
+        )
+
     def _loggers(
         self, broker: str, keys: Sequence[str] | None
     ) -> Iterable[DescribeConfigsResourceResult]:
@@ -111,6 +132,12 @@ class DescribeConfigsHandler:
     def _entries(self, resource: ConfigResource, keys: Sequence[str]) -> Sequence[DescribedConfig]:
         (result,) = self._configs.describe_configs([(resource, keys)])
         return _or_raise(result)
+
+
+def _is_of_application(requested: DescribeConfigsResource) -> bool:
+    is_topic = requested.resource_type == ConfigResourceType.TOPIC.value
+    is_whole = not requested.configuration_keys
+    return is_topic and is_whole and has_internal_keys(requested.resource_name)
 
 
 def _too_many(requested: DescribeConfigsResource) -> DescribeConfigsResult:

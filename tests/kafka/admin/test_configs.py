@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.client.settings import parse_addresses
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 from ottla.kafka.admin.describe_configs import DESCRIBED_RESOURCES_MAX
+from ottla.model.derived_topics import GRPC_SERVERS
 from ottla.wire.messages import alter_configs, incremental_alter_configs
 from ottla.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
 from ottla.wire.messages.describe_configs import (
@@ -118,6 +120,17 @@ async def test_topic_is_described_with_every_setting_of_kafka_and_ours(
         assert entry.config_type in {1, 2, 3, 5, 6, 7}
         assert not entry.read_only
         assert not entry.is_sensitive
+
+
+async def test_internal_topic_of_an_application_states_the_grpc_addresses(
+    kafka_server: AdminServer,
+) -> None:
+    await kafka_server.create("changelog__app--web--default")
+
+    entry = (await entries(kafka_server, TOPIC, "changelog__app--web--default"))[GRPC_SERVERS]
+
+    assert entry.read_only
+    assert parse_addresses(entry.value)
 
 
 async def test_values_come_with_their_sources_and_synonyms(kafka_server: AdminServer) -> None:
