@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,6 +20,7 @@ from ottla.connect.errors import (
     UnknownConnectorError,
     WorkerUnavailableError,
 )
+from ottla.connect.login import PASSWORD_VARIABLE, authorization
 from ottla.connect.positions import Commit, SharedEnd, SourcePartition
 from ottla.connect.secrets import redact
 from ottla.connect.tasks import ConnectorStatus, TaskId, read_status
@@ -289,6 +291,7 @@ class WorkerClient:
         try:
             body = None if document is None else json.dumps(document)
             headers = {"Content-Type": "application/json", "Accept": "application/json"}
+            headers |= authorization(parts.hostname, os.environ)
             connection.request(method, parts.path.rstrip("/") + path, body, headers)
             response = connection.getresponse()
             content = response.read(CONNECT_ANSWER_BYTES_MAX)
@@ -300,6 +303,12 @@ class WorkerClient:
             ) from error
         finally:
             connection.close()
+        if response.status == http.client.UNAUTHORIZED:
+            raise ConnectError(
+                f"the worker at {redact(self.url)} requires its password; run this as the worker's "
+                f"user on its machine, or set {PASSWORD_VARIABLE} to the content of that user's "
+                "~/.local/share/ottla/connect/password"
+            )
         try:
             return response.status, json.loads(content) if content else {}
         except ValueError:

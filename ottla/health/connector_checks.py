@@ -47,7 +47,8 @@ def check_worker(facts: Facts) -> Iterator[Finding]:
             check=_CHECK,
             problem=f"The Kafka Connect worker at {connect.worker} does not respond, so "
             "connectors were not fully checked.",
-            remedy=f"Start the worker, or set {WORKER_SETTING} to its address.",
+            remedy=f"Start the worker, or set {WORKER_SETTING} to its address. If it requires a "
+            "password, set OTTLA_CONNECT_PASSWORD.",
         )
 
 

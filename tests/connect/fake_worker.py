@@ -19,6 +19,8 @@ class FakeWorker:
         self.traces = {}
         self.offsets_forgotten = []
         self.invalid = ""
+        self.authorization = None
+        """The header that requests need, if any."""
         self.has_plugin = True
         self.findings = {}
         """What Ottla's plugin responds, by the last part of the path."""
@@ -171,7 +173,9 @@ class _Handler(BaseHTTPRequestHandler):
     def _serve(self):
         length = int(self.headers.get("Content-Length") or 0)
         document = json.loads(self.rfile.read(length)) if length else None
-        status, answer = self.worker.answer(self.command, self.path, document)
+        status, answer = 401, None
+        if self.worker.authorization in (None, self.headers["Authorization"]):
+            status, answer = self.worker.answer(self.command, self.path, document)
         content = b"" if answer is None else json.dumps(answer).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(content)))

@@ -76,8 +76,8 @@ def connect() -> None:
     metavar="ADDRESS",
     default="127.0.0.1",
     show_default=True,
-    help="Address of the REST API, for 'ottla connect add' and other workers. The API has no "
-    "authentication.",
+    help="Address of the REST API, for 'ottla connect add' and other workers. It requires a "
+    "password if the worker uses TLS or a login.",
 )
 @click.option(
     "--port",

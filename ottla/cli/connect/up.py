@@ -23,6 +23,7 @@ from ottla.config.addresses import Address
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import cache_directory, install_jars
 from ottla.connect.java import find_java
+from ottla.connect.login import login_settings
 from ottla.connect.metrics import ConnectMetrics
 from ottla.connect.plugin import build_plugin
 from ottla.connect.restarts import Failure, Restarts
@@ -30,6 +31,7 @@ from ottla.connect.secrets import make_folder, redact, secrets_directory, stored
 from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_properties
 from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
+from ottla.model.replacing import replace
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.child_process import describe_exit
 from ottla.runtime.process_clock import ProcessClock
@@ -60,15 +62,6 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
 
     Raises :exc:`CommandError` if it cannot start.
     """
-    try:
-        java = find_java(os.environ)
-        _check_brokers(wanted.kafka)
-        _check_port(wanted.host, wanted.port)
-        make_folder(secrets_directory(os.environ))  # a worker does not start without
-        jars = install_jars(cache_directory(os.environ), os.environ, say=say)
-        build_plugin(java, jars, os.environ, say=say)
-    except ConnectError as error:
-        raise CommandError(str(error)) from error
     plan = WorkerPlan(
         kafka=wanted.kafka,
         host=wanted.host,
@@ -77,6 +70,17 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
         certificates=wanted.certificates,
         settings=wanted.settings,
     )
+    try:
+        java = find_java(os.environ)
+        _check_brokers(wanted.kafka)
+        _check_port(wanted.host, wanted.port)
+        make_folder(secrets_directory(os.environ))  # a worker does not start without
+        jars = install_jars(cache_directory(os.environ), os.environ, say=say)
+        build_plugin(java, jars, os.environ, say=say)
+        login = login_settings(plan.properties(jars), os.environ)
+    except ConnectError as error:
+        raise CommandError(str(error)) from error
+    plan = replace(plan, settings={**plan.settings, **login})
     if wanted.metrics_listen is not None:
         registry = CollectorRegistry()
         registry.register(ConnectMetrics(plan.url, plan.secrets))

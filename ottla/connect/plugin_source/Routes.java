@@ -50,6 +50,10 @@ public final class Routes implements ConnectRestExtension {
     public void register(ConnectRestExtensionContext context) {
         LoaderTask.cluster = context.clusterState();
         context.configurable().register(new Resource(context.clusterState(), providers));
+        String password = WorkerSettings.get().get(Login.PASSWORD);
+        if (password != null) {
+            context.configurable().register(new Login(password));
+        }
     }
 
     @Override
