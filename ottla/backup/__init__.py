@@ -10,6 +10,7 @@ Read in this order:
   on the second.
 * ``archive_selection.py`` presents an archive as a backup, and ``maintenance.py`` verifies and
   prunes.
-* ``erasures.py`` lets restores apply later erasures, and ``erased_copies.py`` finds the backups
-  that still have erased records.
+* ``erasures.py`` stores later erasures beside the backups, and ``location.py`` confirms that to the
+  cluster. ``erased_copies.py`` does both for ``ottla erase``. ``erasure_scope.py`` decides what an
+  erasure means in a backup, and ``restore_erasures.py`` applies that.
 """

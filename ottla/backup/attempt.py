@@ -19,6 +19,7 @@ from typing import Final
 
 from ottla.backup.errors import BackupError, DeniedWriteError, LocationBusyError, WrongLocationError
 from ottla.backup.lease import Holder, Lease
+from ottla.backup.location import Location
 from ottla.backup.manifest import Manifest, encode_manifest
 from ottla.backup.store import (
     ATTEMPT_DIGITS,
@@ -49,7 +50,8 @@ class Attempt:
     ) -> None:
         self.store: Final = store
         self.number = 0
-        self._lease = Lease(store, holder or Holder.this_process(), clock or SystemClock())
+        self._holder = holder or Holder.this_process()
+        self._lease = Lease(store, self._holder, clock or SystemClock())
         self._random = random or SystemRandom()
         self._held = ExitStack()
         self._directory = ""
@@ -81,6 +83,11 @@ class Attempt:
         else:
             self._directory += f"{self._random.randrange(10**ATTEMPT_DIGITS):0{ATTEMPT_DIGITS}}"
         return previous
+
+    def location(self, cluster_id: str) -> Location:
+        """Return the claimed location as the cluster is to know it."""
+        new_id = self._random.randbytes(16).hex()
+        return Location.claimed(self.store, cluster_id, host=self._holder.host, new_id=new_id)
 
     def _claim(self) -> None:
         store, objects = self.store, self.store.objects

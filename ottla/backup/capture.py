@@ -31,16 +31,23 @@ from ottla.backup.chunks import BackupFiles
 from ottla.backup.copying import Copied, PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Counted, Cutter, LogId, Metadata
 from ottla.backup.erasures import put_erasures
-from ottla.backup.errors import BackupError
+from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.reading import Patience
 from ottla.backup.store import BackupStore
 from ottla.client.admin.admin import Admin
-from ottla.model.errors import OffsetOutOfRangeError, OttlaError, UnknownTopicOrPartitionError
+from ottla.model.errors import (
+    InvalidRequestError,
+    OffsetOutOfRangeError,
+    OttlaError,
+    PolicyViolationError,
+    UnknownTopicOrPartitionError,
+)
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
+from ottla.model.metadata_levels import SELECTIONS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import named
@@ -78,6 +85,7 @@ class Capture:
     copier_type: ClassVar[type[PartitionCopier]] = PartitionCopier
 
     def __init__(self, admin: Admin, attempt: Attempt, advance: Advance) -> None:
+        self._admin = admin
         self._attempt = attempt
         self._advance = advance
         self._leaders = Leaders(admin)
@@ -113,6 +121,7 @@ class Capture:
             attempt.store.interruptible(),
         ):
             previous = await files.run(partial(attempt.begin, metadata.image.cluster_id))
+            warnings = await self._record_location(metadata.image, files)
             await files.run(partial(put_erasures, attempt.store, metadata.image.erasures))
             for topic in previous.topics if previous and not full else ():
                 self._copies |= {(topic.topic_id, n): p for n, p in enumerate(topic.partitions)}
@@ -121,13 +130,24 @@ class Capture:
             cut = await self._copy_a_cut(metadata, files)
             manifest = self._manifest(attempt.number, cut, await _stored(cut.metadata, files))
             await files.run(partial(attempt.commit, manifest))
-            warnings = list(self._warnings())
+            warnings += self._warnings()
             try:
                 await files.run(partial(attempt.store.put_spare, manifest, cut.metadata.snapshot))
             except BackupError as error:
                 warnings.append(f"the backup's manifest has no spare copy: {error}")
         readable = {topic.name for topic in cut.metadata.topics()}
         return Created(manifest, sorted(cut.metadata.image.topics.keys() - readable), warnings)
+
+    async def _record_location(self, image: ClusterImage, files: BackupFiles) -> list[str]:
+        """Make erasures wait for the location before it has any record; return warnings."""
+        try:
+            location = await files.run(partial(self._attempt.location, image.cluster_id))
+            if image.metadata_level >= SELECTIONS:
+                await location.store_erasures(self._admin, image.cluster_id, files.run)
+        except (DamagedBackupError, InvalidRequestError, PolicyViolationError) as error:
+            # No retry would help, and a backup that erasures miss is better than none.
+            return [f"erasures will not wait for this location: {error}"]
+        return []
 
     def _warnings(self) -> Iterator[str]:
         if partitions := sorted(each for each, why in self._unconfirmed.items() if why):

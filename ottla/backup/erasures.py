@@ -1,22 +1,24 @@
 """Keeps a cluster's erasures beside its backups, so that every restore can apply the later ones.
 
 Each backup's metadata has the erasures until then. The file ``erasures/COUNT`` has them too, and is
-written without a backup: by ``ottla erase --backups``, and before a backup copies anything. It has
-the format of the archive's description (:mod:`ottla.storage.chunks.description`).
+written without a backup (:mod:`ottla.backup.location`). It has the format of the archive's
+description (:mod:`ottla.storage.chunks.description`).
+
+A *successor*, which is a cluster that was restored from these backups, has its erasures in
+``erasures/CLUSTER_ID/COUNT``.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
 from ottla.backup.cut import Cutter
-from ottla.backup.errors import DamagedBackupError, DeniedWriteError, WrongLocationError
+from ottla.backup.errors import DamagedBackupError, DeniedWriteError
 from ottla.backup.leaders import Leaders
 from ottla.backup.metadata import decode_metadata
-from ottla.backup.store import BackupStore, open_backups
+from ottla.backup.store import BackupStore
 from ottla.client.admin.admin import Admin
 from ottla.cluster.replicas.archive.describing import erasure_pieces
 from ottla.model.erasures import Erasure
@@ -31,56 +33,75 @@ async def current_image(admin: Admin) -> ClusterImage:
     return (await Cutter(Leaders(admin)).export()).image
 
 
-async def store_erasures(admin: Admin, location: str) -> None:
-    """Write the cluster's erasures to the location of its backups; raises :exc:`OttlaError`."""
-
-    def store_them() -> None:
-        store = open_backups(location)
-        newest = next(store.newest_first(), None)
-        if newest is not None and newest.cluster_id != image.cluster_id:
-            raise WrongLocationError(
-                f"{store.location} has backups of cluster {newest.cluster_id}, but this is "
-                f"cluster {image.cluster_id}; specify the location of this cluster's backups"
-            )
-        put_erasures(store, image.erasures)
-
-    image = await current_image(admin)
-    await asyncio.to_thread(store_them)
-
-
-def put_erasures(store: BackupStore, erasures: Sequence[Erasure]) -> None:
-    """Store all erasures of the backups' cluster, unless the location has as many."""
-    if erasures and len(erasures) > max(counts := _counts(store), default=0):
+def put_erasures(store: BackupStore, erasures: Sequence[Erasure], successor: str = "") -> None:
+    """Store all erasures of a cluster, unless the location has as many."""
+    if erasures and len(erasures) > max(counts := _counts(store, successor), default=0):
         content = with_checksum(erasure_pieces(erasures))
-        store.call(store.objects.put, _name(len(erasures)), content)
+        store.call(store.objects.put, _name(successor, len(erasures)), content)
         with suppress(DeniedWriteError):  # a retention lock
-            store.call(store.objects.delete, [_name(each) for each in counts])
+            store.call(store.objects.delete, [_name(successor, each) for each in counts])
 
 
-def stored_erasures(store: BackupStore) -> tuple[Erasure, ...]:
-    """Return all erasures that a location knows, oldest first."""
-    known: tuple[Erasure, ...] = ()
+def remove_erasures(store: BackupStore) -> None:
+    """Remove the erasures of a cluster that has no backup in the location."""
+    store.call(store.objects.delete, [_name("", each) for each in _counts(store, "")])
+
+
+def erasure_count(store: BackupStore, successor: str = "") -> int:
+    """Return how many of a cluster's erasures were stored beside the backups."""
+    return max(_counts(store, successor), default=0)
+
+
+def stored_erasures(store: BackupStore, known: tuple[Erasure, ...] = ()) -> tuple[Erasure, ...]:
+    """Return all erasures of the backups' cluster, which begin with the ``known`` ones."""
+    count = erasure_count(store)
+    try:
+        known = _in_file(store, "", known) if count > len(known) else known
+    except DamagedBackupError:
+        if len(known := _in_newest_backup(store, known)) < count:
+            raise
+    return _in_newest_backup(store, known)
+
+
+def successors_erasures(store: BackupStore) -> dict[str, tuple[Erasure, ...]]:
+    """Return the erasures of each successor, by its id."""
+    names = store.call(store.objects.children, ERASURES_DIRECTORY)
+    return {name[:-1]: _in_file(store, name[:-1], ()) for name in names if name.endswith("/")}
+
+
+def _in_newest_backup(store: BackupStore, known: tuple[Erasure, ...]) -> tuple[Erasure, ...]:
     for manifest in store.newest_first():
-        with suppress(DamagedBackupError):
-            known = decode_metadata(store.metadata(manifest)).image.erasures
+        applied = (each.erasures_applied for topic in manifest.topics for each in topic.partitions)
+        if max(applied, default=len(known) + 1) <= len(known):
             break
-    while (count := max(_counts(store), default=0)) > len(known):
+        with suppress(DamagedBackupError):
+            return max(known, decode_metadata(store.metadata(manifest)).image.erasures, key=len)
+    return known
+
+
+def _in_file(store: BackupStore, successor: str, known: tuple[Erasure, ...]) -> tuple[Erasure, ...]:
+    while (count := erasure_count(store, successor)) > len(known):
+        name = _name(successor, count)
         try:
-            return decode_metadata(verified(store.get(_name(count)))).image.erasures
+            return decode_metadata(verified(store.get(name))).image.erasures
         except (DamagedBackupError, ValueError) as error:
-            if max(_counts(store), default=0) <= count:  # Otherwise it was just replaced.
+            if erasure_count(store, successor) <= count:  # Otherwise it was just replaced.
                 raise DamagedBackupError(
-                    f"the erasures in {store.location}/{_name(count)} cannot be read ({error}), so "
-                    "a restore would bring erased records back; create a backup, or else delete "
+                    f"the erasures in {store.location}/{name} cannot be read ({error}), so a "
+                    "restore would bring erased records back; create a backup, or else delete "
                     "that file and erase the records again after the restore"
                 ) from error
     return known
 
 
-def _name(count: int) -> str:
-    return f"{ERASURES_DIRECTORY}/{count:06}"
+def _directory(successor: str) -> str:
+    return f"{ERASURES_DIRECTORY}/{successor}".rstrip("/")
 
 
-def _counts(store: BackupStore) -> list[int]:
-    names = store.call(store.objects.children, ERASURES_DIRECTORY)
+def _name(successor: str, count: int) -> str:
+    return f"{_directory(successor)}/{count:06}"
+
+
+def _counts(store: BackupStore, successor: str) -> list[int]:
+    names = store.call(store.objects.children, _directory(successor))
     return [int(name) for name in names if name.isascii() and name.isdecimal()]

@@ -76,6 +76,11 @@ class PartitionBackup(Struct, frozen=True, kw_only=True):
     """Its chunks have no record of the first so many of the cluster's erasures."""
 
     @property
+    def has_records(self) -> bool:
+        """Whether any chunk has a record."""
+        return any(each.records for each in self.chunks)
+
+    @property
     def known_end_offset(self) -> int:
         """An offset that the log had reached."""
         return self.end_offset - any(gap.end_offset is None for gap in self.gaps)

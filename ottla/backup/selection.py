@@ -19,8 +19,9 @@ from ottla.backup.batches import (
     without_repeats,
 )
 from ottla.backup.erasure_scope import ErasureScope, Known
-from ottla.backup.erasures import stored_erasures
+from ottla.backup.erasures import stored_erasures, successors_erasures
 from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError
+from ottla.backup.location import stored_identity
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata, upgraded_for_erasures
@@ -62,6 +63,8 @@ class Selection:
     """How many erasures it applies besides those in the backup's metadata."""
     _foreign: frozenset[tuple[str, int]] = frozenset()
     """Those among them that another cluster has recorded."""
+    _stored_erasures = 0
+    """How many of all erasures the location has."""
     decisions = Decisions()
     _erasures: RestoreErasures | None = None
     scope_type: ClassVar[type[ErasureScope]] = ErasureScope
@@ -92,7 +95,10 @@ class Selection:
         """Damaged chunks, whose offsets become gaps."""
         with _or_another_backup():
             self.metadata = decode_metadata(store.metadata(self.manifest))
-        self.add_erasures(stored_erasures(store))
+        self.add_erasures(stored_erasures(store, self.metadata.image.erasures))
+        for cluster_id, erasures in successors_erasures(store).items():
+            self.add_erasures(erasures, cluster_id)
+        self._stored_erasures = len(self.metadata.image.erasures)
 
     def add_erasures(self, erasures: Iterable[Erasure], cluster_id: str | None = None) -> None:
         """Leave out the records of these erasures too. A restored cluster keeps them.
@@ -132,7 +138,11 @@ class Selection:
         """Return the metadata for a restored cluster, without what was skipped of erasures."""
         state, erasures = self.metadata, self._restore_erasures()
         kept = tuple(starmap(erasures.kept, enumerate(state.image.erasures)))
-        return replace(state, image=replace(state.image, erasures=kept))
+        copies = dict(state.image.external_copies)
+        own = stored_identity(self.store) if copies else None
+        if own is not None and (copy := copies.get(own.copy_id)) is not None:
+            copies[own.copy_id] = replace(copy, erasures_applied=self._stored_erasures)
+        return replace(state, image=replace(state.image, erasures=kept, external_copies=copies))
 
     def _restore_erasures(self) -> RestoreErasures:
         self._erasures = self._erasures or self._interpreted({})

@@ -75,6 +75,7 @@ class BucketStore:
 
     def __init__(self, url: BucketUrl) -> None:
         """Check the installation and the environment, without a request."""
+        self.url: Final = url
         self.location: Final = url.base
         endpoint = _checked_endpoint(url)
         self._client = cache(partial(_new_client, url, endpoint))

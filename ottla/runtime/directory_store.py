@@ -109,6 +109,12 @@ class DirectoryStore:
                     if not self._files.remove_if_empty(self.directory / each):
                         break
 
+    def identity(self, name: str) -> str:
+        """Return what distinguishes an object's file from its copies; empty if it is missing."""
+        with self._reporting(self.directory / name), suppress(FileNotFoundError):
+            return self._files.identity(self.directory / name)
+        return ""
+
     def check(self) -> None:
         with self._reporting(self.directory), suppress(FileNotFoundError):
             self._files.list(self.directory)

@@ -107,3 +107,17 @@ def test_erasure_is_done_when_the_retired_loader_is_forgotten(user):
         user.run("erase", "status", "--wait", "1m")
     too_many = rejection_of_too_many_copies()
     assert user.copy("controller/external_copies.py", "erase forget", too_many)
+
+
+def test_erasure_is_done_when_the_status_is_given_the_moved_backups(user, tmp_path):
+    with ClusterProcesses(size=1) as cluster:
+        user.connect_to(cluster.bootstrap)
+        user.run("topic", "create", "people")
+        user.run("backup", "create", tmp_path / "backups")
+        moved = (tmp_path / "backups").rename(tmp_path / "moved")
+        user.run("erase", "people", "--key", "ann", "--yes")
+        status = user.run("erase", "status", status=1)
+
+        user.follow(
+            "cli/erase/status.py", "erase status --backups", status, "--wait", "1m", DIR=moved
+        )

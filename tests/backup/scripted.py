@@ -27,7 +27,7 @@ from ottla.record.records import iterate_records
 from ottla.simulation.loop import now_ms
 from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import batches_in
-from ottla.v1 import backups_pb2, log_pb2
+from ottla.v1 import backups_pb2, erasures_pb2, log_pb2
 from tests.backup.test_batches import data, placed
 from tests.cluster.world import ME, OTHER, broker, partition
 from tests.virtual_time import Threads
@@ -60,7 +60,9 @@ class Scripted:
         """Topics whose offsets the user may not see."""
         self.bucket = SimulatedStore()
         self.store = BackupStore(self.bucket, threads=Threads, chunk_bytes=chunk_bytes)
-        self.backups = self.log = self.connections = self.metadata = self.snapshot = self
+        self.erasures = self.backups = self.log = self.connections = self.metadata = (
+            self.snapshot
+        ) = self
         self.settings = SimpleNamespace(request_timeout_ms=TIMEOUT_MS)
         self.brokers = {ME: ME, OTHER: OTHER}
         self.create("web")
@@ -173,6 +175,11 @@ class Scripted:
         return backups_pb2.ExportMetadataResponse(
             snapshot=snapshot, compacted_topics=self.compacted
         )
+
+    def ReportCopy(self, request):  # noqa: N802
+        self._called("report", request)
+        assert not self.image.erasures
+        return erasures_pb2.ReportCopyResponse(cluster_id=self.image.cluster_id)
 
     def SettleTransactions(self, request):  # noqa: N802
         self._called("settle", request)

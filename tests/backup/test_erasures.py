@@ -5,16 +5,16 @@ import shutil
 
 import pytest
 
-from ottla.backup.erased_copies import HeldBackups, copies_of, held_in, reported
-from ottla.backup.erasures import current_image, put_erasures, store_erasures
-from ottla.backup.errors import BackupError, DamagedBackupError, WrongLocationError
+from ottla.backup.erased_copies import held_in
+from ottla.backup.erasures import current_image, put_erasures
+from ottla.backup.errors import BackupError, DamagedBackupError
+from ottla.backup.location import Location
 from ottla.backup.maintenance import prune
 from ottla.backup.metadata import decode_metadata
 from ottla.backup.restore_erasures import Decisions
 from ottla.backup.store import open_backups
 from ottla.cli.main import run
 from ottla.client import Producer
-from ottla.client.admin.backup_reports import BackupReport, report_backups
 from ottla.model.erasure_requests import OffsetRange
 from ottla.model.errors import PolicyViolationError
 from ottla.model.metadata_levels import ERASURES, SELECTIONS
@@ -85,14 +85,12 @@ async def test_earlier_backup_is_not_rewritten(world, erased):
 
 async def test_erased_records_leave_the_location_with_the_earlier_backups(world, erased):
     await world.back_up(erased)
-    assert held_in(world.store, "ann", ["web"]).numbers == (1,)
+    location, statuses = Location.found_in(world.store), await erased.admin.describe_erasures()
+    assert held_in(location, statuses)[0].numbers == (1,)
 
     prune(world.store, keep=1, since_ms=None, advance=unreported)
 
-    assert (b"of ann" in world.stored_bytes(), held_in(world.store, "ann", ["web"])) == (
-        False,
-        None,
-    )
+    assert (b"of ann" in world.stored_bytes(), held_in(location, statuses)) == (False, [None])
     assert await records(await world.restored()) == KEPT
 
 
@@ -261,13 +259,6 @@ async def test_restore_fails_if_the_only_copy_of_an_erasure_is_damaged(world, er
     assert await records(await world.restored(number=1)) == KEPT
 
 
-async def test_erasures_are_not_stored_with_the_backups_of_another_cluster(erased, tmp_path):
-    location = shutil.copytree(SAMPLE.location, tmp_path / "backups")
-
-    with pytest.raises(WrongLocationError, match="has backups of cluster"):
-        await store_erasures(erased.admin, str(location))
-
-
 async def test_command_restores_a_topic_without_what_the_cluster_has_erased(source, tmp_path):
     async def ottla(*words):
         assert await asyncio.to_thread(run, [*words, "--bootstrap", source.address]) == 0
@@ -279,52 +270,6 @@ async def test_command_restores_a_topic_without_what_the_cluster_has_erased(sour
     await ottla("restore", str(tmp_path), "--topic", "web", "--as", "copy")
 
     assert await records(source, "copy") == KEPT
-
-
-async def test_location_and_report_tell_which_backups_expire_when(world, source, tmp_path):
-    world.store = open_backups(tmp_path)
-    await fill(source)
-    time_ms = (await world.back_up(source)).manifest.time_ms
-    await report_backups(
-        source.admin,
-        Producer(source.address),
-        interval_ms=1_000,
-        backup_ms=time_ms,
-        now_ms=time_ms,
-        location=str(tmp_path),
-        keep_ms=500,
-    )
-    await source.admin.erase(["web"], keys=[b"ann"], erasure_id="ann")
-
-    async def held(*locations):
-        found = await copies_of(
-            source.admin,
-            erasure_id="ann",
-            topics=["web"],
-            requested_at_ms=time_ms + 1,
-            locations=locations,
-        )
-        return [(it.numbers, it.expires_ms, it.knows_erasure) for it in found.backups]
-
-    assert await held() == [((), time_ms + 500, False)]
-    assert await held(str(tmp_path)) == [((1,), time_ms + 500, False)]
-    await store_erasures(source.admin, str(tmp_path))
-    assert await held(str(tmp_path)) == [((1,), time_ms + 500, True)]
-
-
-@pytest.mark.parametrize(
-    ("oldest_ms", "expected"),
-    [
-        (101, None),
-        (100, HeldBackups(location="", newest_ms=100, expires_ms=None, knows_erasure=True)),
-    ],
-)
-def test_report_names_backups_until_those_before_the_request_are_pruned(oldest_ms, expected):
-    report = BackupReport(
-        cluster_id="", interval_ms=1, time_ms=200, has_backup=True, oldest_ms=oldest_ms
-    )
-
-    assert reported(report, requested_at_ms=100) == expected
 
 
 async def test_restore_from_the_archive_applies_an_erasure_that_its_chunks_still_lack(world):

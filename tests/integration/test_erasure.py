@@ -226,7 +226,7 @@ def test_status_names_the_backup_that_has_the_records(topic, tmp_path):
     topic.write(b"a")
     run_ottla("backup", "create", tmp_path / "backups", "--bootstrap", topic.bootstrap)
 
-    done = topic.erase("--key", "a", "--backups", tmp_path / "backups", "--yes", "--json")
+    done = topic.erase("--key", "a", "--yes", "--json")
 
     ((held,),) = (each["backups"] for each in json.loads(done.stdout))
-    assert (held["numbers"], held["knows_erasure"]) == ([1], True)
+    assert (held["numbers"], held["location"]) == ([1], str(tmp_path / "backups"))

@@ -1,7 +1,7 @@
 """A mirror continues after an erasure from its copy, and does not copy those records again."""
 
-from ottla.backup.erased_copies import copies_of
 from ottla.backup.erasures import current_image, put_erasures
+from ottla.cli.erase.status import locations_of, reports_of
 from ottla.mirror.target import Target
 
 
@@ -40,8 +40,11 @@ async def test_source_of_a_copy_is_reported_as_still_having_the_records(move):
     await move.copy("web")
     await move.new.create("own")
 
-    found = await copies_of(
-        move.new.admin, erasure_id="ann", topics=["web", "own", "deleted"], requested_at_ms=0
+    admin = move.new.admin
+    await admin.erase(["web", "own"], keys=[b"ann"])
+
+    (found,) = await reports_of(
+        admin, await admin.describe_erasures(), await locations_of(admin, ())
     )
 
     assert [(each.topic, bool(each.source)) for each in found.mirrors] == [("web", True)]

@@ -5,12 +5,15 @@ from __future__ import annotations
 import asyncio
 import signal
 from contextlib import suppress
+from functools import lru_cache, partial
+from pathlib import Path
 from random import SystemRandom
-from typing import Final
+from typing import Final, NoReturn
 
 from msgspec import Struct
 
 from ottla.backup.capture import create_backup
+from ottla.backup.location import FOLLOW_INTERVAL_S, follow_erasures
 from ottla.backup.maintenance import Pruner
 from ottla.backup.manifest import Manifest
 from ottla.backup.repeating import Repetition
@@ -31,6 +34,7 @@ from ottla.runtime.memory import keep_freed_memory
 from ottla.runtime.objects import StoreUnavailableError
 from ottla.runtime.stores import open_blocking_store
 from ottla.runtime.system_clock import SystemClock
+from ottla.runtime.threaded_store import DaemonThreads
 
 REPORT_DELIVERY_MS: Final = 10_000
 """The next backup reports again, so a report is not retried for the usual two minutes."""
@@ -86,13 +90,30 @@ def repeat(
 
     async def until_stopped() -> None:
         task = asyncio.create_task(repetition.run(create, pruner if prunes else None, since_ms))
+        following = asyncio.create_task(_follow_erasures(connection, directory))
+        task.add_done_callback(lambda _: following.cancel())
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
-        with suppress(asyncio.CancelledError):
-            await task
+        for each in (following, task):
+            with suppress(asyncio.CancelledError):
+                await each
 
     with private_files():
         run_client(until_stopped())
+
+
+async def _follow_erasures(connection: Connection, directory: str) -> NoReturn:
+    """It has a store of its own, because a failed backup interrupts all calls to the other."""
+    store, loop = backups_in(open_blocking_store(directory)), asyncio.get_running_loop()
+    run = partial(loop.run_in_executor, DaemonThreads(1, "ottla-erasures"))
+    warn_once = lru_cache(maxsize=1)(_warn)
+    while True:
+        with suppress(OttlaError):  # The backups report that the cluster is unavailable.
+            async with Admin(connection.servers, **connection.options()) as admin:
+                while True:
+                    await follow_erasures(admin, store, run, warn_once)
+                    await asyncio.sleep(FOLLOW_INTERVAL_S)
+        await asyncio.sleep(FOLLOW_INTERVAL_S)
 
 
 async def _tell_cluster(
@@ -110,12 +131,16 @@ async def _tell_cluster(
             interval_ms=schedule.interval_ms,
             backup_ms=backup_ms,
             now_ms=SystemClock().wall_ms(),
-            location=pruner.location,
+            location=_absolute(pruner.location),
             keep_ms=pruner.period_ms,
             oldest_ms=pruner.oldest_ms,
         )
     except (OttlaError, TimeoutError) as error:
         _warn(f"cannot write to topic {REPORTS_TOPIC}: {str(error) or 'the request timed out'}")
+
+
+def _absolute(location: str) -> str:
+    return location if "://" in location else str(Path(location).resolve())
 
 
 def _warn(text: str) -> None:

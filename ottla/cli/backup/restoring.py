@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -12,6 +14,7 @@ from msgspec import Struct
 from ottla.backup.archive_selection import ArchiveSelection
 from ottla.backup.archive_source import archive_directories, archived_erasures, find_archive
 from ottla.backup.erasures import current_image
+from ottla.backup.location import Location
 from ottla.backup.metadata import Layout, lowered_settings
 from ottla.backup.restore_archive import ArchiveWriter, archived_topics
 from ottla.backup.restore_cluster import restore_cluster
@@ -20,7 +23,7 @@ from ottla.backup.restore_erasures import Decisions
 from ottla.backup.restore_groups import offsets_in
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
-from ottla.backup.store import open_backups
+from ottla.backup.store import BackupStore, open_backups
 from ottla.cli.admin_call import with_admin
 from ottla.cli.backup.run import private_files
 from ottla.cli.confirmation import confirm_stakes
@@ -32,7 +35,12 @@ from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.controller.registration import BROKER_ID_MAX
-from ottla.model.errors import ClusterAuthorizationError
+from ottla.model.erasures import Erasure
+from ottla.model.errors import (
+    ClusterAuthorizationError,
+    PolicyViolationError,
+    UnsupportedVersionError,
+)
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.wording import as_size, as_time, counted, named, plural
@@ -122,7 +130,7 @@ def topic(
 
     async def restore(admin: Admin) -> Replaced:
         advance = progress.advance
-        await _add_erasures(admin, selection)
+        await add_erasures(admin, selection)
         if replaces:
             warning = f"Producers of {name} wait for this restore; repeat it if it fails."
             return await restore_deleted(
@@ -196,16 +204,25 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
     _print_how_to_start(selection, layout, target)
 
 
-async def _add_erasures(admin: Admin, selection: Selection) -> None:
+async def add_erasures(admin: Admin, selection: Selection) -> None:
     """The running cluster may have erasures that the backups' location does not know yet."""
+    cluster_id = (await admin.describe_cluster()).cluster_id
     try:
-        image = await current_image(admin)
+        erasures: Sequence[Erasure] = (await current_image(admin)).erasures
     except ClusterAuthorizationError:
-        raise CommandError(
-            "the restore could bring erased records back, because you may not read this cluster's "
-            "erasures; run it as a user who may alter the cluster"
-        ) from None
-    selection.add_erasures(image.erasures, image.cluster_id)
+        erasures = await _erasures_for(admin, selection.store, cluster_id)
+    selection.add_erasures(erasures, cluster_id)
+
+
+async def _erasures_for(admin: Admin, store: BackupStore, cluster_id: str) -> Sequence[Erasure]:
+    if (location := await asyncio.to_thread(Location.found_in, store)) is not None:
+        with suppress(ClusterAuthorizationError, PolicyViolationError, UnsupportedVersionError):
+            return await location.erasures_of(admin, cluster_id)
+    raise CommandError(
+        "the restore could bring erased records back, because you may not read the cluster's "
+        f"erasures, and the cluster does not know the location {store.location}; run it as a user "
+        "who may alter the cluster"
+    )
 
 
 def _print_erasures(selection: Selection) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 import click
@@ -55,8 +55,13 @@ def _wait_ms(_context: click.Context, _parameter: click.Parameter, text: str | N
         raise click.BadParameter(str(error)) from None
 
 
-def _backups_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., R]]:
-    return click.option("--backups", metavar="DIR", multiple=True, help=f"{text}; can be repeated.")
+_backups_option = click.option(
+    "--backups",
+    metavar="DIR",
+    multiple=True,
+    help="Also store the erasures with the backups in this directory or bucket, which has another "
+    "path here, or which the cluster does not know yet; can be repeated.",
+)
 
 
 @click.group(cls=_CommandWithSubcommands, subcommand_metavar="")
@@ -112,7 +117,7 @@ def _backups_option[R](text: str) -> Callable[[Callable[..., R]], Callable[..., 
 @click.option(
     "--id", "erasure_id", metavar="ID", help="Name the erasure, e.g. after a ticket. It is stored."
 )
-@_backups_option("Store the erasure with the backups in this directory or bucket at once")
+@_backups_option
 @click.option("--dry-run", is_flag=True, help="Only count the matching records.")
 @yes_option
 @json_option
@@ -169,7 +174,7 @@ def erase(
     callback=_wait_ms,
     help="Wait at most this long for the erasures to be done, e.g. 15m.",
 )
-@_backups_option("List the backups in this directory or bucket that have the records")
+@_backups_option
 @click.option("--all", "shows_all", is_flag=True, help="Show all erasures, not the last 20.")
 @json_option
 @connection_options

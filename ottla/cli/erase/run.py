@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 
 import click
 
-from ottla.backup.erasures import store_erasures
 from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm
@@ -17,7 +16,7 @@ from ottla.cli.erase.field_search import FieldSearch
 from ottla.cli.erase.key_file import GivenKey
 from ottla.cli.erase.key_search import KeySearch
 from ottla.cli.erase.preview import Matches, find_matches, find_readers
-from ottla.cli.erase.status import check_locations, print_reports, reports_of, watch
+from ottla.cli.erase.status import locations_of, print_reports, reports_of, watch
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.cli.schema_registry import open_registry
@@ -104,7 +103,8 @@ def erase(
     as_json: bool,
 ) -> None:
     """Show what matches, ask, start the erasure, and report how far it has come."""
-    check_locations(backups)
+    if backups:  # If one of them does not take erasures, nothing is erased.
+        with_admin(connection, lambda admin: locations_of(admin, backups))
     plan = with_admin(connection, lambda admin: _plan(admin, connection, selection))
     erasure_id = plan.request.erasure_id
     say(f"found {plan.summary()}" if plan.matches else "the records were not counted")
@@ -114,8 +114,6 @@ def erase(
     how_to_check = f"to see its state, run `ottla erase status {erasure_id}`"
 
     async def start(admin: Admin) -> None:
-        for location in backups:  # If this is not permitted, nothing is erased yet.
-            await store_erasures(admin, location)
         try:
             await start_erasure(admin, plan.request)
         except OttlaError as error:
@@ -123,10 +121,9 @@ def erase(
                 say(f"erasure {erasure_id} may have been started; {how_to_check}")
             raise
         say(f"started erasure {erasure_id}")
-        for location in backups:
-            await store_erasures(admin, location)
-        statuses = await watch(admin, [erasure_id], WAIT_MS, _is_past_replicas)
-        print_reports(await reports_of(admin, statuses, backups), as_json=as_json)
+        locations = await locations_of(admin, backups)
+        statuses = await watch(admin, [erasure_id], WAIT_MS, _is_past_replicas, locations)
+        print_reports(await reports_of(admin, statuses, locations), as_json=as_json)
         if not statuses[0].is_done:
             say(f"the erasure continues; {how_to_check}")
 
