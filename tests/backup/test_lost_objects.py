@@ -115,7 +115,9 @@ async def judge(cluster, name, harm):
 )
 @in_virtual_time
 async def test_only_the_records_in_a_harmed_object_are_lost(harm, in_directory):
-    count = 15  # the format, a lock, a mark; three manifests, spares, metadata and chunks
+    count = (
+        16  # the format, the identity, a lock, a mark; three manifests, spares, metadata and chunks
+    )
     for index in range(count):
         cluster = await with_backups(in_directory=in_directory)
         names = [each.name for each in cluster.store.objects.list()]

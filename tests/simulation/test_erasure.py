@@ -7,7 +7,10 @@ import pytest
 from ottla.simulation.profiles import ERASURE
 from ottla.simulation.scenario import run_seed
 
-EVIDENCE = ("finished erasures", "erased records", "dead letters", "restores after erasures")
+EVIDENCE = (
+    *("finished erasures", "erased records", "dead letters", "restores after erasures"),
+    *("restored namesakes", "recreated namesakes", "records erased from namesakes"),
+)
 
 
 @pytest.mark.slow
@@ -15,7 +18,7 @@ EVIDENCE = ("finished erasures", "erased records", "dead letters", "restores aft
 def test_seeds_pass_with_erased_records_dead_letters_and_restores():
     counts = Counter()
 
-    for seed in range(1, 11):
+    for seed in range(1, 21):
         outcome = run_seed(seed, ERASURE)
         assert outcome.violation is None, seed
         assert outcome.acknowledged, seed

@@ -1,18 +1,19 @@
 """Backups that are never pruned, and restores of those that are older than an erasure.
 
-``RestoreKeepsErased``: a restore brings back nothing of an erasure that was confirmed before the
-last backup at its location began. Its other records are those of the source.
+``RestoreKeepsErased``: a restore brings back nothing of an erasure that is done, or that was
+confirmed before the last backup at its location began. Its other records are those of the source.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import Final
 
 from ottla.backup.attempt import Attempt
 from ottla.backup.capture import Capture
 from ottla.backup.lease import Holder
+from ottla.backup.location import Location, stored_identity
 from ottla.backup.restore_topic import restore_topic
 from ottla.backup.selection import Selection
 from ottla.model.errors import OttlaError
@@ -37,7 +38,9 @@ from ottla.simulation.workloads.clients.erasure_clients import EVENTS
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation
 
-PAUSE_MS: Final = (500, 4_000)
+PAUSE_MS: Final = (100, 600)
+PAUSES: Final = (2, 10)
+"""Between two backups."""
 
 
 class _Restored(RestoredCluster):
@@ -65,6 +68,10 @@ def _check_places(
             raise Violation("RestoreKeepsErased", f"{where} has {record} of {source}")
 
 
+async def _at_once[T](call: Callable[[], T]) -> T:
+    return call()
+
+
 class ErasureBackups(BackupOperator):
     """Makes its last backup when it is ``ending``, and then restores a cluster and a topic."""
 
@@ -83,7 +90,11 @@ class ErasureBackups(BackupOperator):
         self._stall_soon()
         known: list[Requested] = []
         while not self.ending:
-            await self.wait(*PAUSE_MS)
+            for _ in range(self.world.between(*PAUSES)):
+                await self._pause()
+            if self._committed and (done := [it for it in self._judge.done() if it not in known]):
+                known += done
+                self._restore(self.world.random.choice(self._store.numbers()), known)
             confirmed = self._confirmed()
             if await self._back_up():
                 if len(confirmed) > len(known):
@@ -95,6 +106,21 @@ class ErasureBackups(BackupOperator):
         first = self._store.numbers()[0]
         self._restore(first, known)
         await self._restore_events(self.world.random.choice(self._store.numbers()), known)
+
+    async def _pause(self) -> None:
+        """Wait, and then do what continuous backups do between two backups."""
+        await self.wait(*PAUSE_MS)
+        await self._store_erasures()
+
+    async def _store_erasures(self) -> bool:
+        try:
+            if (identity := stored_identity(self._store)) is not None:
+                location = Location(self._store, identity)
+                await location.store_erasures(self._admin, identity.cluster_id, _at_once)
+        except OttlaError as error:
+            self._failed("unstored erasures", error)
+            return False
+        return True
 
     def _confirmed(self) -> list[Requested]:
         return [each for each in self._judge.requested if each.confirmed_ms <= self.world.now_ms]

@@ -1,7 +1,8 @@
 """Erasures beside transactions, compaction, a queue, scheduled records, keys and backups.
 
-:mod:`ottla.simulation.checks.erasures` has the invariants, and :mod:`.erasure_backups` the one of
-restores. The workload adds ``ErasureIsDone``: after the faults, every erasure is reported as done.
+:mod:`ottla.simulation.checks.erasures` has the invariants, and :mod:`.erasure_backups` and
+:mod:`.erasure_namesakes` those of restores.
+The workload adds ``ErasureIsDone``: after the faults, every erasure is reported as done.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from ottla.simulation.workloads.clients.erasure_clients import (
 )
 from ottla.simulation.workloads.clients.key_clients import SimulatedKeys
 from ottla.simulation.workloads.erasure_backups import ErasureBackups
+from ottla.simulation.workloads.erasure_namesakes import NamesakeBackups
 from ottla.simulation.workloads.queue_workload import QueueWorkload
 from ottla.simulation.workloads.service_workload import Plan, partitions_of
 from ottla.simulation.workloads.workload import Site
@@ -102,10 +104,9 @@ class ErasureWorkload:
         self,
         plan: Plan,
         *,
-        backups: float = 1 / 2,
-        backups_type: type[ErasureBackups] = ErasureBackups,
+        backups: Sequence[type[ErasureBackups] | None] = (None, ErasureBackups, NamesakeBackups),
     ) -> None:
-        """Create backups with this probability."""
+        """One of ``backups`` creates backups, unless it is ``None``."""
         world = self._world = plan.world
         events = plan.new_topic(EVENTS, {})
         topics = (events, plan.new_topic(PROFILES, _profile_settings(world)))
@@ -120,7 +121,7 @@ class ErasureWorkload:
             CreateTopics(topics=(*topics, *self._queue.topics)),
             *self._queue.requests,
         ]
-        self._backups_type = backups_type if world.chance(backups) else None
+        self._backups_type = world.random.choice(backups)
         self._clients: list[CoroutineClient] = []
         """Those that end with the faults."""
         self._late: list[CoroutineClient] = []

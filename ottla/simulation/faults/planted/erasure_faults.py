@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequenc
 from functools import partial
 from typing import Final
 
+from ottla.backup.erasure_scope import ErasureScope, Known, Meaning
 from ottla.backup.selection import Selection
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.api.holdings import Holdings
@@ -20,6 +21,7 @@ from ottla.simulation.machines.machine import Machinery
 from ottla.simulation.profiles import ERASURE
 from ottla.simulation.scenario import Profile
 from ottla.simulation.workloads.erasure_backups import ErasureBackups
+from ottla.simulation.workloads.erasure_namesakes import NamesakeBackups
 from ottla.simulation.workloads.erasure_workload import ErasureWorkload
 from ottla.storage.compaction.space import AskForSpace
 
@@ -52,6 +54,22 @@ class _ForgetfulRestores(ErasureBackups):
     selection_type = _IgnoresLaterErasures
 
 
+class _DropsOffsets(ErasureScope):
+    def meaning_of(self, known: Known) -> Meaning:
+        erasure = known.erasure
+        if erasure.has_times or not erasure.has_ranges:
+            erasure = replace(erasure, covers_namesakes=True, has_offsets=False)
+        return super().meaning_of(known._replace(erasure=erasure))
+
+
+class _WideningSelection(Selection):
+    scope_type = _DropsOffsets
+
+
+class _WideningRestores(NamesakeBackups):
+    selection_type = _WideningSelection
+
+
 def _never_scrub(parts: BrokerParts) -> None:
     parts.rounds.logs.checkpoints.__class__ = _NeverScrubs
 
@@ -68,7 +86,8 @@ def _with(plant: Callable[[BrokerParts], None]) -> Profile:
     return replace(ERASURE, machinery=Machinery(plant=plant))
 
 
-_FORGETFUL: Final = partial(ErasureWorkload, backups=1.0, backups_type=_ForgetfulRestores)
+_FORGETFUL: Final = partial(ErasureWorkload, backups=[_ForgetfulRestores])
+_WIDENING: Final = partial(ErasureWorkload, backups=[_WideningRestores])
 
 ERASURE_FAULTS: Final[Mapping[str, PlantedFault]] = {
     "erased-in-journal": PlantedFault(
@@ -90,5 +109,10 @@ ERASURE_FAULTS: Final[Mapping[str, PlantedFault]] = {
         what="a restore applies only the erasures that are older than its backup",
         profile=replace(ERASURE, services=((1.0, _FORGETFUL),)),
         found_by=frozenset({"RestoreKeepsErased"}),
+    ),
+    "erased-in-namesake": PlantedFault(
+        what="a restore drops the offsets of an erasure in a later topic with the same name",
+        profile=replace(ERASURE, services=((1.0, _WIDENING),)),
+        found_by=frozenset({"RestoreKeepsOthers"}),
     ),
 }

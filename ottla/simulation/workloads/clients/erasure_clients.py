@@ -21,6 +21,7 @@ from ottla.record.key_hash import partition_for_key
 from ottla.replication.leader import ACKS_ALL
 from ottla.simulation.checks.erasures import Erasures, records_in, value_of
 from ottla.simulation.checks.transactions import Transaction
+from ottla.simulation.checks.watcher import REUSED_NAME
 from ottla.simulation.machines.process import Process
 from ottla.simulation.workloads.clients.applications import CoroutineClient
 from ottla.simulation.workloads.clients.conversation import Ask, Deleted, Fetch, Fetched, Produce
@@ -293,6 +294,8 @@ class Auditor(PeopleClient):
             self.any_broker(), Ask(lambda served: _erasures_of(served).describe())
         )
         for each in page.erasures if isinstance(page, ErasurePage) else ():
+            if each.topics[0].name == REUSED_NAME:
+                continue  # Its operator judges it.
             if each.is_done:
                 judge.reported_done(each.erasure_id, older_files=older_files)
             else:
