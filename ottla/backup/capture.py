@@ -31,7 +31,7 @@ from ottla.backup.chunks import BackupFiles
 from ottla.backup.copying import Copied, PartitionCopier, Wanted
 from ottla.backup.cut import ClusterCut, Counted, Cutter, LogId, Metadata
 from ottla.backup.erasures import put_erasures
-from ottla.backup.errors import BackupError, DamagedBackupError
+from ottla.backup.errors import BackupError, DamagedBackupError, DeniedWriteError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
@@ -144,7 +144,12 @@ class Capture:
             location = await files.run(partial(self._attempt.location, image.cluster_id))
             if image.metadata_level >= SELECTIONS:
                 await location.store_erasures(self._admin, image.cluster_id, files.run)
-        except (DamagedBackupError, InvalidRequestError, PolicyViolationError) as error:
+        except (
+            DamagedBackupError,
+            DeniedWriteError,
+            InvalidRequestError,
+            PolicyViolationError,
+        ) as error:
             # No retry would help, and a backup that erasures miss is better than none.
             return [f"erasures will not wait for this location: {error}"]
         return []

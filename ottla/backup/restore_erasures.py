@@ -109,7 +109,7 @@ class RestoreErasures:
 
 
 def _by_topic(erasures: Iterable[tuple[int, Erasure]]) -> _ByTopic:
-    by_topic = defaultdict(list)
+    by_topic: defaultdict[UUID, list[tuple[int, Erasure]]] = defaultdict(list)
     for numbered in erasures:
         for topic_id in {topic.topic_id for topic in numbered[1].topics}:
             by_topic[topic_id].append(numbered)

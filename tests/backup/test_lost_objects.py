@@ -84,7 +84,7 @@ async def judge(cluster, name, harm):
         lost = set(RECORDS[number]) - found[number]
         assert lost <= inside
         assert (offsets_named(verdict.problems), verdict.loses_records) == (lost, bool(lost))
-    if not name.startswith(("locks/", "damaged/")):
+    if not name.startswith(("locks/", "damaged/", "erasures/location")):
         lacks_spare = any(each.lacks_spare for each in verdicts.values())
         assert lacks_spare or name in f"{verdicts} {store.problem_of_format()}"
 
