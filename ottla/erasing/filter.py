@@ -21,6 +21,7 @@ from zlib import crc32
 
 from ottla.erasing.digests import HINT_MASK, digest_of, hint_of
 from ottla.erasing.guessed_origins import guess_origins
+from ottla.erasing.job_errors import batch_without_errors
 from ottla.erasing.origins import Decode, Origin, fingerprints_of, origins_in
 from ottla.erasing.rules import rules_of
 from ottla.erasing.selectors import SelectorIndex
@@ -94,6 +95,8 @@ class Eraser:
         header = batch.header
         if not self._covers(header):
             return batch
+        if ReachKind.JOB_ERRORS in self._by_kind:
+            return batch_without_errors(batch)
         if any(rule.takes_all(header) and rule.covers(header) for rule in self._other_rules):
             return without_records(batch)
         erased = self._erased(batch)

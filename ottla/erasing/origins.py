@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from ottla.erasing.fields import fields_of, fingerprint
+from ottla.model import dead_letters
 from ottla.record.builder import Headers
 
 HEADER_PREFIX: Final = "ottla.derived."
@@ -66,7 +67,7 @@ def origins_in(headers: Iterable[tuple[str, bytes | None]]) -> list[Origin]:
     """Return the origins of a derived record. Malformed ones are ignored."""
     origins = []
     for name, content in headers:
-        if name == HEADER and content:
+        if name in {HEADER, dead_letters.ORIGIN} and content:
             with suppress(msgspec.DecodeError, UnicodeDecodeError):
                 origins.append(_DECODER.decode(content))
     return origins

@@ -4,6 +4,7 @@ import pytest
 
 from ottla.cluster.coordination.delivery.jobs import list_jobs
 from ottla.model import dead_letters
+from ottla.model.erasures import ReachKind
 from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import AcknowledgeType
 from tests.batches import TIMESTAMP_MS, batch
@@ -67,6 +68,20 @@ async def test_job_that_was_erased_in_flight_gets_no_dead_letter(sharing):
 
     (letter,) = await written(sharing)
     assert (letter.key, dict(letter.headers)[dead_letters.MESSAGE]) == (b"bob", b"no bob")
+
+
+async def test_dead_letter_without_a_copy_is_erased_by_the_key_of_its_job(sharing):
+    await sharing.create_topic("dlq.jobs", **ENABLED)
+    await sharing.configure(errors__deadletterqueue__topic__name="dlq.jobs")
+    await fail_both(sharing, AcknowledgeType.REJECT)
+    assert len(await written(sharing)) == 2
+    letters = reach_of(sharing.partition("dlq.jobs"), kind=ReachKind.DEAD_LETTERS)
+
+    await erase(sharing, reach_of(sharing.partition("jobs")), letters, keys=[b"ada"])
+
+    (letter,) = sharing.letters()
+    assert dict(letter.headers)[dead_letters.MESSAGE] == b"no bob"
+    assert (letter.key, letter.value, dead_letters.own_headers(letter.headers)) == (None, None, [])
 
 
 async def test_dead_letter_has_the_timestamp_and_the_topic_id_of_its_original(sharing):
