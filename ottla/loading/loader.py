@@ -228,7 +228,7 @@ class Loader:
         if self._problems.get(name) != problem:
             self._problems[name] = problem
             # The problem may quote a record, and an erasure does not reach the log.
-            _log.warning("topic %s is stopped; 'ottla connect list' shows why", name)
+            _log.warning("topic %s is stopped; the loader's status has the reason", name)
 
 
 def _positions(copy: TopicCopy) -> list[Position]:

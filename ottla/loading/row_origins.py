@@ -24,7 +24,7 @@ CREATE TABLE IF NOT EXISTS ottla.origins (
   table_id bigint, row_id bigint, record_offset bigint, timestamp_ms bigint, partition integer,
   key bytea, PRIMARY KEY (table_id, row_id))"""
 
-_ORIGIN: Final = Column("ottla origin", "text", "", False, False, False, False)  # noqa: FBT003
+_ORIGIN: Final = Column("(origin)", "text", "", False, False, False, False)  # noqa: FBT003
 """How a statement gets a record's partition, offset, timestamp and key. One text is quickest."""
 
 _PARTS: Final = ", ".join(
