@@ -19,6 +19,10 @@ A record that crashes its worker fails the records that were delivered with it. 
 limit of attempts on, a span is delivered in halves, and a last attempt alone, as in Kafka. A stream
 holds many deliveries at once, which would defeat that. Therefore such a span is a *suspect* if its
 last delivery ended without an acknowledgement, and a holder gets one suspect at a time.
+
+A holder can forbid the retry of a job that it has started, which is stored as its future cause. If
+such a lock ends without an outcome, the record waits as a retrying one for its holder to reclaim
+it, and then becomes a dead letter.
 """
 
 from __future__ import annotations
@@ -37,6 +41,7 @@ from ottla.model.jobs import DeliveryState, JobRange
 from ottla.model.share_delivery import (
     CAUSE_CHARACTERS_MAX,
     FAILURE_BYTES_MAX,
+    LOST_CAUSE,
     TRACEBACK_SEPARATOR,
     Acknowledgement,
     AcknowledgeType,
@@ -71,6 +76,9 @@ LOCK_CHECK_INTERVAL_MIN_MS: Final = 20
 GRACE_CHECK_INTERVAL_MS: Final = 500
 """The interval between checks of a lock in its holder's grace period, which can change at any time.
 Such a lock may expire this much too late."""
+
+RECLAIM_WAIT_MS: Final = 15_000
+"""How long a job without retry waits for its holder: long enough to find a new leader."""
 
 _HALVING_LIMIT_MIN: Final = 3
 """The lowest limit of attempts at which Kafka halves the number of records in a redelivery."""
@@ -109,7 +117,14 @@ class DeadRange(Struct, frozen=True, gc=False):
     @property
     def may_quote_records(self) -> bool:
         """Whether a member has stated the cause."""
-        return self.cause not in {"", _REJECTED, _EXHAUSTED, _SESSION_ENDED, _LOCK_EXPIRED}
+        return self.cause not in {
+            "",
+            _REJECTED,
+            _EXHAUSTED,
+            _SESSION_ENDED,
+            _LOCK_EXPIRED,
+            LOST_CAUSE,
+        }
 
 
 class DeliveryMachine:
@@ -159,6 +174,9 @@ class DeliveryMachine:
         span.cause = stored.cause
         if stored.state is RecordState.ARCHIVING:
             spans.place(span, ARCHIVING)
+        elif stored.cause == LOST_CAUSE:
+            span.cause, span.no_retry, span.deadline_ms = "", True, now_ms + RECLAIM_WAIT_MS
+            spans.place(span, RETRYING)
         elif stored.not_before_ms > wall_ms:
             wait_ms = stored.not_before_ms - wall_ms
             if wait_ms > RETRY_BACKOFF_MAX_MS:  # Nobody can request that, so a clock was wrong.
@@ -388,6 +406,9 @@ class DeliveryMachine:
 
     def _apply(self, span: Span, holder: Holder, outcome: Acknowledgement, now_ms: int) -> None:
         kind = outcome.type
+        if span.no_retry != (kind == _RENEW and (outcome.no_retry or span.no_retry)):
+            span.no_retry = not span.no_retry
+            self._changed.append((span.first, span.end))
         if kind <= _ACCEPT:
             self._finish(span)
         elif kind == _RENEW:
@@ -409,13 +430,13 @@ class DeliveryMachine:
             self._spans.place(span, RETRYING if wait_ms else READY)
             self._changed.append((span.first, span.end))
 
-    def release_all(self, holder: Holder, *, counts_as_attempt: bool) -> None:
+    def release_all(self, holder: Holder, now_ms: int, *, counts_as_attempt: bool) -> None:
         """End the locks of a holder whose session has ended."""
         spans = self._spans
         for span in list(spans.locked.get(holder, ())):
             spans.detach(span, span.first, span.end)
-            if counts_as_attempt:
-                self._abandon(span, _SESSION_ENDED)
+            if counts_as_attempt or span.no_retry:
+                self._abandon(span, _SESSION_ENDED, now_ms)
             else:
                 self._give_back(span)
 
@@ -430,7 +451,10 @@ class DeliveryMachine:
     def tick(self, now_ms: int) -> list[Holder]:
         """End the back-offs and locks that are due; return the holders that lost records."""
         spans = self._spans
-        spans.end_backoffs(now_ms)
+        for span in spans.end_backoffs(now_ms):
+            span.delivery_count, span.no_retry = span.delivery_count + 1, False
+            self._abandoned_records += span.end - span.first
+            self._archive(span, LOST_CAUSE)
         if self._lock_check_ms is None or now_ms < self._lock_check_ms:
             return []
         losers: dict[Holder, None] = {}
@@ -439,7 +463,7 @@ class DeliveryMachine:
             for span in [span for span in held if span.deadline_ms <= expired_ms]:
                 losers[holder] = None
                 self.expired_records += span.end - span.first
-                self._abandon(spans.detach(span, span.first, span.end), _LOCK_EXPIRED)
+                self._abandon(spans.detach(span, span.first, span.end), _LOCK_EXPIRED, now_ms)
         deadlines = (span.deadline_ms for held in spans.locked.values() for span in held)
         first_ms = min(
             (each if each > now_ms else now_ms + GRACE_CHECK_INTERVAL_MS for each in deadlines),
@@ -461,8 +485,13 @@ class DeliveryMachine:
         span.delivery_count -= 1
         self._spans.place(span, READY)
 
-    def _abandon(self, span: Span, cause: str) -> None:
+    def _abandon(self, span: Span, cause: str, now_ms: int) -> None:
         """End a delivery that was never acknowledged. Its records need no back-off."""
+        if span.no_retry:  # The attempt stays open, so that its holder can reclaim it.
+            span.delivery_count -= 1
+            span.deadline_ms = now_ms + RECLAIM_WAIT_MS
+            self._spans.place(span, RETRYING)
+            return
         self._abandoned_records += span.end - span.first
         if span.delivery_count >= self.settings.delivery_count_limit:
             self._archive(span, cause)
@@ -527,7 +556,9 @@ class DeliveryMachine:
         """Make a retrying record ready; return whether it was retrying."""
         for span in self._spans.overlapping(offset, offset + 1):
             if span.phase is RETRYING:
-                self._spans.place(self._spans.detach(span, offset, offset + 1), READY)
+                part = self._spans.detach(span, offset, offset + 1)
+                part.no_retry = False
+                self._spans.place(part, READY)
                 self._changed.append((offset, offset + 1))
                 return True
         return False
@@ -634,13 +665,14 @@ def _finished(first: int, end: int) -> StoredRange:
 
 
 def _stored(span: Span, first: int, end: int, wall_ahead_ms: int) -> StoredRange:
+    cause = LOST_CAUSE if span.no_retry else span.checked_cause
     return StoredRange(
         Offset(first),
         Offset(min(span.end, end)),
         RecordState.ARCHIVING if span.phase is ARCHIVING else RecordState.AVAILABLE,
         span.delivery_count - (span.phase is LOCKED),
         span.deadline_ms + wall_ahead_ms if span.phase is RETRYING else 0,
-        span.checked_cause if span.phase is ARCHIVING else _summary(span.checked_cause),
+        cause if span.phase is ARCHIVING else _summary(cause),
     )
 
 

@@ -67,6 +67,8 @@ class Span(Struct, eq=False):
     acquired_ms: int = 0
     is_unchecked: bool = False
     """Whether the cause may be that of an erased record."""
+    no_retry: bool = False
+    """Whether its jobs have started, and must not be delivered again."""
 
     @property
     def checked_cause(self) -> str:
@@ -150,13 +152,18 @@ class Spans:
         """The time at which the first back-off ends."""
         return self._retrying[0][0] if self._retrying else None
 
-    def end_backoffs(self, now_ms: int) -> None:
-        """Make the records ready whose back-off has ended."""
-        retrying = self._retrying
+    def end_backoffs(self, now_ms: int) -> list[Span]:
+        """Make the records ready whose back-off has ended; detach and return those of no retry."""
+        retrying, lost = self._retrying, []
         while retrying and retrying[0][0] <= now_ms:
             span = heappop(retrying)[2]
             if span.phase is RETRYING and span.deadline_ms <= now_ms:
-                self.place(self.detach(span, span.first, span.end), READY)
+                self.detach(span, span.first, span.end)
+                if span.no_retry:
+                    lost.append(span)
+                else:
+                    self.place(span, READY)
+        return lost
 
     def _split_front(self, span: Span, offset: int) -> Span:
         """Move the records before ``offset`` to a new span, which is in no index yet."""
@@ -171,6 +178,7 @@ class Spans:
             span.cause,
             span.acquired_ms,
             span.is_unchecked,
+            span.no_retry,
         )
         self.all.insert(bisect_left(self.all, span.first, key=_FIRST), front)
         span.first = offset

@@ -332,6 +332,7 @@ def _acknowledgement(message: pb.Acknowledgement) -> Acknowledgement:
         message.reason,
         message.traceback,
         reclaim,
+        message.no_retry,
     )
 
 

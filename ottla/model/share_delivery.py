@@ -18,6 +18,9 @@ CAUSE_CHARACTERS_MAX: Final = 1_000
 FAILURE_BYTES_MAX: Final = 2_500
 """A traceback fills a cause up to this size, at which all unwritten dead letters are stored."""
 
+LOST_CAUSE: Final = "the worker was lost while it ran the job, which must not run twice"
+"""The cause of a dead letter whose lock was renewed with ``no_retry``."""
+
 TRACEBACK_SEPARATOR: Final = "\n\x1e"
 """Between a cause and its traceback, which the state keeps as one text."""
 
@@ -54,6 +57,8 @@ class Acknowledgement(Struct, frozen=True, gc=False):
     """With ``RELEASE`` and ``REJECT``: the cause that a dead letter states."""
     traceback: str = ""
     reclaim: Reclaim | None = None
+    no_retry: bool = False
+    """With ``RENEW``: the records become dead letters if their locks are lost."""
 
 
 class AcquiredRange(Struct, frozen=True, gc=False):

@@ -47,7 +47,7 @@ class SharePartition(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class Acknowledgement(_message.Message):
-    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
+    __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim", "no_retry")
     class Type(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         GAP: _ClassVar[Acknowledgement.Type]
@@ -69,6 +69,7 @@ class Acknowledgement(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     TRACEBACK_FIELD_NUMBER: _ClassVar[int]
     RECLAIM_FIELD_NUMBER: _ClassVar[int]
+    NO_RETRY_FIELD_NUMBER: _ClassVar[int]
     first_offset: int
     end_offset: int
     type: Acknowledgement.Type
@@ -76,7 +77,8 @@ class Acknowledgement(_message.Message):
     reason: str
     traceback: str
     reclaim: Reclaim
-    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Reclaim, _Mapping]] = ...) -> None: ...
+    no_retry: bool
+    def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[_Union[Acknowledgement.Type, str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Reclaim, _Mapping]] = ..., no_retry: _Optional[bool] = ...) -> None: ...
 
 class Reclaim(_message.Message):
     __slots__ = ("topic_id", "leader_epoch", "delivery_count")

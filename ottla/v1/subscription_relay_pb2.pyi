@@ -18,7 +18,7 @@ class RelayMessage(_message.Message):
 class Relayed(_message.Message):
     __slots__ = ("number", "is_cancelled", "error", "done", "partition_read", "read_partition", "offsets", "find_offset", "open_share", "acquired", "acquire", "unsettled", "settle", "close_share", "assigned", "reconcile", "await_change", "join_classic", "stay_classic", "stay_shared", "leave", "fetch_committed", "commit", "polled", "poll", "expired", "acknowledge", "unsubscribe", "key_records", "get_keys", "await_keys", "get_history", "append_outcome", "append_if", "listed_keys", "list_keys")
     class Acknowledgement(_message.Message):
-        __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim")
+        __slots__ = ("first_offset", "end_offset", "type", "retry_after_ms", "reason", "traceback", "reclaim", "no_retry")
         FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
         END_OFFSET_FIELD_NUMBER: _ClassVar[int]
         TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -26,6 +26,7 @@ class Relayed(_message.Message):
         REASON_FIELD_NUMBER: _ClassVar[int]
         TRACEBACK_FIELD_NUMBER: _ClassVar[int]
         RECLAIM_FIELD_NUMBER: _ClassVar[int]
+        NO_RETRY_FIELD_NUMBER: _ClassVar[int]
         first_offset: int
         end_offset: int
         type: int
@@ -33,7 +34,8 @@ class Relayed(_message.Message):
         reason: str
         traceback: str
         reclaim: Relayed.Reclaim
-        def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[int] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Relayed.Reclaim, _Mapping]] = ...) -> None: ...
+        no_retry: bool
+        def __init__(self, first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., type: _Optional[int] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., traceback: _Optional[str] = ..., reclaim: _Optional[_Union[Relayed.Reclaim, _Mapping]] = ..., no_retry: _Optional[bool] = ...) -> None: ...
     class Reclaim(_message.Message):
         __slots__ = ("topic_id", "leader_epoch", "delivery_count")
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]

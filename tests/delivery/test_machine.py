@@ -147,7 +147,7 @@ def test_a_record_that_crashes_workers_takes_no_other_along(limit, poison):
         if not any(first <= poison < end for first, end in held):
             for first, end in held:
                 acknowledge(machine, worker, first, end, ACCEPT)
-        machine.release_all(worker, counts_as_attempt=True)
+        machine.release_all(worker, 0, counts_as_attempt=True)
     assert [(each.first_offset, each.end_offset) for each in machine.dead_ranges()] == [
         (poison, poison + 1)
     ]
@@ -291,7 +291,7 @@ class Run:
 
     def end_session(self):
         holder, counts = self.random.choice(self.holders), self.random.random() < 0.7
-        self.machine.release_all(holder, counts_as_attempt=counts)
+        self.machine.release_all(holder, 0, counts_as_attempt=counts)
         for record in [each for each in self.records if each.holder is holder]:
             if counts:
                 self.fail(record, "the consumer's session ended")

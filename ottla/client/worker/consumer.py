@@ -47,7 +47,8 @@ FINISH_TIMEOUT_MS: Final = 3_000
 """How long ``stop`` waits for the last acknowledgements to be replicated, and then for streams."""
 
 RECLAIM_TIMEOUT_MS: Final = 60_000
-"""Deliveries are given up when their partition has had no leader for this long."""
+"""Deliveries are given up when their partition has had no leader for this long. Those that get no
+retry are kept, because no other worker could finish them."""
 
 _NOT_READ: Final = "a partition cannot be read; retrying"
 _STORAGE_FAILED: Final = "the jobs of a partition wait until they can be read"
@@ -143,6 +144,13 @@ class ShareConsumer:
                 return True
         was_locked, delivery.is_locked, delivery.outcome = delivery.is_locked, False, outcome
         return was_locked
+
+    def forbid_retry(self, delivery: Delivery) -> None:
+        """Have a delivery become a dead letter if its lock is lost, instead of running again."""
+        delivery.no_retry = True
+        for stream in self._streams:
+            if stream.locks.holds(delivery):
+                stream.locks.renew_one(delivery)
 
     def send(self, *, may_linger: bool = False) -> None:
         """Send acknowledgements and the capacity in the loop's next turn, or a little later."""
@@ -308,8 +316,11 @@ class ShareConsumer:
         for partition, since_ms in list(self._moving_since_ms.items()):
             stream = next((each for each in self._streams if partition in each.partitions), None)
             if loop_time_ms() - since_ms > RECLAIM_TIMEOUT_MS:
+                kept = [each for each in self._moving[partition] if each.no_retry]
+                self._moving[partition] = [it for it in self._moving[partition] if not it.no_retry]
                 self._give_up(partition, f"for {RECLAIM_TIMEOUT_MS} ms")
-            elif stream is not None:
+                self._move(kept)
+            if stream is not None and partition in self._moving:
                 del self._moving_since_ms[partition]
                 stream.reclaim(self._moving.pop(partition))
 

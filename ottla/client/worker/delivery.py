@@ -40,6 +40,8 @@ class Delivery:
     """What it was settled with."""
     first_request: int = 0
     """The first request of its stream that can refer to this lock."""
+    no_retry: bool = False
+    """Whether it becomes a dead letter if its lock is lost."""
 
 
 class Outcome(NamedTuple):
@@ -51,6 +53,7 @@ class Outcome(NamedTuple):
     traceback: str = ""
     reclaims: tuple[int, Origin] | None = None
     """The attempt and the origin of records that were delivered on another stream."""
+    no_retry: bool = False
 
     def with_traceback(self, traceback: str) -> Outcome:
         """Return this failure with as much of a traceback as brokers keep."""
@@ -60,6 +63,7 @@ class Outcome(NamedTuple):
 ACCEPTED: Final = Outcome(Acknowledgement.ACCEPT)
 RETURNED: Final = Outcome(Acknowledgement.RETURN)
 RENEWED: Final = Outcome(Acknowledgement.RENEW)
+STARTED: Final = Outcome(Acknowledgement.RENEW, no_retry=True)
 GAP: Final = Outcome(Acknowledgement.GAP)
 
 

@@ -23,6 +23,7 @@ from ottla.client.worker.delivery import (
     GAP,
     RENEWED,
     RETURNED,
+    STARTED,
     Delivery,
     Origin,
     Outcome,
@@ -110,8 +111,14 @@ class Locks:
             for delivery in held.values():
                 self._acknowledge(delivery, RENEWED)
 
+    def renew_one(self, delivery: Delivery) -> None:
+        """Renew the lock of a delivery that is held."""
+        self._acknowledge(delivery, RENEWED)
+
     def _acknowledge(self, delivery: Delivery, outcome: Outcome) -> None:
         partition = delivery.partition
+        if outcome is RENEWED and delivery.no_retry:
+            outcome = STARTED
         if outcome.type < RENEWED.type:
             by_request = self._unconfirmed.setdefault(partition, {})
             by_request.setdefault(self._next_request, []).append(delivery)
@@ -134,8 +141,9 @@ class Locks:
                     reason=outcome.reason,
                     traceback=outcome.traceback,
                     retry_after_ms=outcome.retry_after_ms,
+                    no_retry=outcome.no_retry,
                 )
-                if outcome != ACCEPTED:
+                if outcome not in (ACCEPTED, STARTED):
                     request.may_linger = False
                 if outcome.reclaims is not None:
                     reclaim = added.reclaim

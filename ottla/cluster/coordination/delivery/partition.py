@@ -167,7 +167,9 @@ class SharePartition:
             apply(self.ended_by or NotLeaderOrFollowerError(f"add {self.topic_partition} again"))
         self.used_at_ms = self._context.clock.now_ms()
         if self.state.machine is not None:
-            self.state.machine.release_all(member, counts_as_attempt=counts_as_attempt)
+            self.state.machine.release_all(
+                member, self.used_at_ms, counts_as_attempt=counts_as_attempt
+            )
         self.leave_queue(member)
 
     def leave_queue(self, member: Member) -> None:
@@ -379,7 +381,7 @@ class SharePartition:
         if machine is not None:
             holders = machine.holders
             for holder in holders:
-                machine.release_all(holder, counts_as_attempt=False)
+                machine.release_all(holder, self._context.clock.now_ms(), counts_as_attempt=False)
             _tell(holders)
         for member, is_verified in list(self.members.items()):
             if is_verified:

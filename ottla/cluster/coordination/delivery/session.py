@@ -346,7 +346,9 @@ class BrokerShareSession(Member):
         if requested.refusal is not None:
             raise requested.refusal
         check_acknowledgements(ranges)
-        if not self._group.settings.renew_enabled and any(each.type == _RENEW for each in ranges):
+        if not self._group.settings.renew_enabled and any(
+            each.type == _RENEW and not each.no_retry for each in ranges
+        ):
             raise InvalidRequestError(
                 f"share group {self._group.group_id!r} does not allow renewing locks; set "
                 "share.renew.acknowledge.enable=true"
@@ -402,7 +404,7 @@ class BrokerShareSession(Member):
             return
         rejected = machine.acknowledge(self, ranges, now_ms, has_records=partition.has_records)
         result = _acknowledged(topic_partition, rejected)
-        if all(each.type >= _RENEW for each in ranges):
+        if all(each.type >= _RENEW and not each.no_retry for each in ranges):
             done(result)  # Locks are not stored.
         else:
             partition.state.request(
