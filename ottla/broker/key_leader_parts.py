@@ -19,6 +19,7 @@ from ottla.record.validation import RecordCheck
 from ottla.runtime.tasks import TaskSupervisor
 
 if TYPE_CHECKING:
+    from ottla.cluster.serving.forwarding.copy_gate import CopyGate
     from ottla.cluster.serving.keys.admission import KeyAdmission
     from ottla.cluster.serving.keys.indexes import KeyIndexes
     from ottla.cluster.serving.keys.leader import LocalKeys
@@ -45,6 +46,7 @@ class KeyLeaderParts:
         self._waiters = waiters
         self._readers = readers
         self._remove_later = maintenance.remove_later
+        self._local: LocalKeys | None = None
         self._failures: asyncio.Queue[BaseException] = asyncio.Queue()
         self._tasks = TaskSupervisor(lambda _name, error: self._failures.put_nowait(error))
         self.produce = BrokerProduceService(
@@ -57,9 +59,14 @@ class KeyLeaderParts:
         )
         """Appends the batches that brokers have built, to any topic."""
 
-    @cached_property
-    def local(self) -> LocalKeys:
-        """The :class:`~ottla.cluster.api.keys.KeyLeader` of this broker."""
+    def local(self, copies: CopyGate) -> LocalKeys:
+        """Return the :class:`~ottla.cluster.api.keys.KeyLeader` of this broker."""
+        self._local = self._local or self._new_local(copies)
+        return self._local
+
+    def _new_local(self, copies: CopyGate) -> LocalKeys:
+        from ottla.cluster.serving.keys.result_gate import ResultGate  # noqa: PLC0415 -- see the module
+
         surroundings = self._control.surroundings
         return surroundings.key_leader()(
             self._replicas,
@@ -71,6 +78,7 @@ class KeyLeaderParts:
             readers=self._readers,
             remove_later=self._remove_later,
             tasks=self._tasks,
+            check_results=ResultGate(self._control.metadata, copies).check,
         )
 
     @cached_property

@@ -117,7 +117,7 @@ def _with_writers(
         control,
         parts.subscriptions,
         gate=gate,
-        leader=lambda: parts.key_leader.local,
+        leader=lambda: parts.key_leader.local(parts.forwarding.gate),
         settings_of=parts.settings_of,
         count_publisher=count_publisher,
     )

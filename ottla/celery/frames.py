@@ -49,14 +49,21 @@ class Settle(_Frame, frozen=True):
     outcome: Literal["accept", "release", "reject", "return"]
     reason: str = ""
     traceback: str = ""
-    run_id: int = 0
-    """If not 0, the task is still running, and a :class:`RunEnded` follows."""
+
+
+class RunStarted(_Frame, frozen=True):
+    """A task without ``acks_late`` has started. Its :class:`Settle` only frees its place."""
+
+    tag: int
+    run_id: int
 
 
 class RunEnded(_Frame, frozen=True):
-    """A task that was acknowledged at its start has a result, or needs none."""
+    """Such a task has a result, or needs none."""
 
     run_id: int
+    is_lost: bool
+    """Whether it has failed because its process died."""
 
 
 class Close(_Frame, frozen=True):
@@ -70,6 +77,7 @@ class Task(_Frame, frozen=True):
     queue: str
     value: bytes
     attempt: int
+    origin: bytes = b""
 
 
 class Log(_Frame, frozen=True):
@@ -156,7 +164,7 @@ class Result(_Frame, frozen=True):
 
 
 Frame = (Consume | Cancel | Prefetch | Settle | Close | Get | Subscribe | Listen | Wake | Call) | (
-    RunEnded | Task | Log | Failed | Lost | Got | Broadcast | Notice | Result
+    RunStarted | RunEnded | Task | Log | Failed | Lost | Got | Broadcast | Notice | Result
 )
 
 _ENCODER: Final = msgpack.Encoder()

@@ -8,7 +8,7 @@ The relay's standard input is a socket to its parent. Its argument is the descri
 which the parent passes further sockets: one for each consuming channel and each concurrent call.
 
 The relay ignores signals, and ends with its parent. If a socket closes without a ``Close``, the
-worker has died, and its tasks are released as failed attempts.
+worker has died, and its tasks count as failed attempts; see also ``running``.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Relay(logging.Handler):
         self._subscriptions: dict[str, asyncio.Task[None]] = {}
 
     async def run(self, reader: asyncio.StreamReader) -> None:
-        """Serve the socket until the parent closes it or dies."""
+        """Serve the socket until the parent closes it or dies, and then its running tasks."""
         outcome = released("the Celery worker died")
         assembler = frames.FrameReader()
         with suppress(ConnectionError):
@@ -78,6 +78,8 @@ class Relay(logging.Handler):
         for task in self._subscriptions.values():
             task.cancel()
         if self._intake is not None:
+            if self._intake.keep_only_runs(outcome):
+                self._writer.transport.abort()  # the parent waits for that
             await self._intake.stop(outcome)
         await asyncio.gather(*self._subscriptions.values(), return_exceptions=True)
 
@@ -105,11 +107,11 @@ class Relay(logging.Handler):
 
     def _handle(self, frame: frames.Frame) -> None:  # noqa: C901, PLR0912
         match frame:
-            case frames.RunEnded(run_id):
-                _running.finish(run_id)
-            case frames.Settle(tag, outcome, reason, traceback, run_id) if self._intake is not None:
-                if run_id:
-                    _running.start(run_id, self._intake.job_of(tag))
+            case frames.RunStarted(tag, run_id) if self._intake is not None:
+                _running.start(run_id, self._intake, tag)
+            case frames.RunEnded(run_id, is_lost):
+                _running.end(run_id, is_lost=is_lost)
+            case frames.Settle(tag, outcome, reason, traceback) if self._intake is not None:
                 fixed = {"accept": ACCEPTED, "return": RETURNED}.get(outcome)
                 failed = released if outcome == "release" else rejected
                 self._intake.settle(tag, fixed or failed(reason).with_traceback(traceback))
@@ -199,7 +201,7 @@ async def _serve(new_links: socket.socket) -> None:
                 await _serve_socket(sys.stdin.fileno())
             finally:
                 loop.remove_reader(new_links)
-        await _running.report()
+                _running.lose_all()
     finally:
         for operations, replies in _clusters.values():
             await replies.stop()

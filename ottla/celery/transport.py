@@ -3,7 +3,7 @@
 | kombu                       | Ottla                                                    |
 | --------------------------- | -------------------------------------------------------- |
 | publish                     | a record with kombu's JSON envelope; scheduled if an ETA |
-| ack                         | accept                                                   |
+| ack                         | accept; without ``acks_late``, when the task has ended   |
 | reject with requeue         | release: retried after the back-off, as a failed attempt |
 | reject without requeue      | a dead letter                                            |
 | close or recover            | unacked messages are returned without using an attempt   |
@@ -31,7 +31,7 @@ from kombu.utils.json import loads
 
 from ottla import __version__
 from ottla.celery import frames
-from ottla.celery._internal import envelopes, requests
+from ottla.celery._internal import envelopes, origins, requests
 from ottla.celery._internal.routing import RoutingChannel
 from ottla.celery.publisher import DEFAULT_PORT, Publisher
 from ottla.celery.relay_process import RelayLink, RelayProcess
@@ -95,7 +95,6 @@ class OttlaChannel(RoutingChannel):
         self._failures: dict[int, tuple[str, str]] = {}
         self._tasks: dict[int, Callable[[], bool] | None] = {}
         """Unsettled tasks by tag, each with the function that withdraws it from Celery."""
-        self._runs: dict[int, Callable[[], int]] = {}
         self._replies: dict[int, requests.ToStream] = {}
         """Unsettled replies by tag. The tags of replies and broadcasts are negative."""
         self._own_tags = itertools.count(-1, -1)
@@ -173,7 +172,7 @@ class OttlaChannel(RoutingChannel):
             elif (task := self._get_task(queue)) is None:
                 return None
             else:
-                message = self._message(queue, task.value, task.tag, task.attempt)
+                message = self._message(queue, task.value, task.tag, task.attempt, task.origin)
         if no_ack:
             self.basic_ack(message.delivery_tag)
         return message
@@ -194,7 +193,6 @@ class OttlaChannel(RoutingChannel):
                 relay.close()
             self._subscribers.clear()
             self._pending.clear()
-            self._runs.clear()
             while self._tasks:
                 self.qos.forget(self._tasks.popitem()[0])
             if RelayProcess.is_shared():  # and not a child that has inherited the channel
@@ -237,16 +235,16 @@ class OttlaChannel(RoutingChannel):
         """Make a task a dead letter. Celery's own acknowledgement then has no effect."""
         self._settle(delivery_tag, "reject", reason.encode(errors="backslashreplace").decode())
 
-    def follow_run(self, delivery_tag: int, run_id: Callable[[], int]) -> None:
-        """Call a function when a task is acknowledged. Unless it returns 0, the task still runs."""
-        if delivery_tag in self._tasks:
-            self._runs[delivery_tag] = run_id
+    def start_run(self, delivery_tag: int, run_id: int) -> None:
+        """Keep a task's job beyond its acknowledgement. Any thread may call this."""
+        with suppress(BrokerConnectionError):
+            self._send(frames.RunStarted(delivery_tag, run_id))
 
-    def end_run(self, run_id: int) -> None:
+    def end_run(self, run_id: int, *, is_lost: bool) -> None:
         """Tell the relay that such a task has ended. It may have outlasted the channel."""
         with suppress(BrokerConnectionError):
             if link := self.relay or (RelayProcess.is_shared() and RelayProcess.shared()):
-                link.send(frames.RunEnded(run_id))
+                link.send(frames.RunEnded(run_id, is_lost))
 
     def _restore(self, message: virtual.Message) -> None:
         self._settle(message.delivery_tag, "return")
@@ -256,8 +254,7 @@ class OttlaChannel(RoutingChannel):
         if tag > 0:
             self._tasks.pop(tag, None)
             self.update_prefetch()
-            run_id = run() if (run := self._runs.pop(tag, None)) and outcome == "accept" else 0
-            self._send(frames.Settle(tag, outcome, *self._failures.pop(tag, (reason, "")), run_id))
+            self._send(frames.Settle(tag, outcome, *self._failures.pop(tag, (reason, ""))))
         elif (reply := self._replies.pop(tag, None)) and outcome in {"release", "return"}:
             self.publisher.perform(requests.ReturnReply(reply))
 
@@ -329,7 +326,7 @@ class OttlaChannel(RoutingChannel):
 
     def _message_of(self, frame: frames.Task | frames.Broadcast | frames.Notice) -> Any:
         if isinstance(frame, frames.Task):
-            return self._message(frame.queue, frame.value, frame.tag, frame.attempt)
+            return self._message(frame.queue, frame.value, frame.tag, frame.attempt, frame.origin)
         if isinstance(frame, frames.Broadcast):
             return self._message(frame.queue, frame.value, next(self._own_tags))
         if (address := self.reply_address(frame.queue)) is None:
@@ -343,13 +340,17 @@ class OttlaChannel(RoutingChannel):
         self._replies[tag] = reply
         return self._message(queue, reply.value, tag)
 
-    def _message(self, queue: str, value: bytes, tag: int, attempt: int = 1) -> Any:
+    def _message(
+        self, queue: str, value: bytes, tag: int, attempt: int = 1, origin: bytes = b""
+    ) -> Any:
         """Return kombu's message, or ``None`` after rejecting a record that is not one."""
         try:
             envelope = loads(value)
             envelopes.end_wait(envelope)
             envelope["properties"]["delivery_tag"] = tag
             envelope["properties"]["delivery_info"]["redelivered"] = attempt > 1
+            if origin:
+                origins.attach(envelope["properties"], origin)
             message = self.Message(envelope, channel=self)
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
             cause = f"it has no {error}" if isinstance(error, KeyError) else why_invalid(error)

@@ -23,7 +23,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ottla.client.admin.dead_letters import DeadLetter, ending_of, letters_at
+from ottla.client.admin.dead_letters import DeadLetter, ending_of, letters_at, place_of
 from ottla.client.admin.job_ends import Ended
 from ottla.client.admin.letter_topic import LetterTopic, read_state
 from ottla.client.admin.logs import Logs, describe_existing
@@ -32,6 +32,7 @@ from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, DEAD_LETTER_TO
 from ottla.client.admin.session import AdminSession, session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.end_wait import LetterEnds, wait_for_ends
+from ottla.client.job_origins import origin_of
 from ottla.client.keys.values import KeyRecord
 from ottla.client.result_records import (
     ENDS_KEY,
@@ -53,6 +54,7 @@ from ottla.model.errors import (
     ConflictError,
     GroupAuthorizationError,
     MessageTooLargeError,
+    OriginErasedError,
     OttlaError,
     TopicAuthorizationError,
 )
@@ -235,7 +237,9 @@ class EndWatch:
                 cursor = Cursor(0, source.topic_id, int(began_ms))
             idle_ms = self._store.now_ms() - record.timestamp_ms if record else math.inf
             is_claimed = cursor.attempts and idle_ms < self._claim_s * 1000
-            is_done &= cursor.offset == source.end_offset
+            # An erasure can remove the last reports of a key, but no offsets of letters.
+            is_past = not source.topic_id and cursor.offset > source.end_offset
+            is_done &= is_past or cursor.offset == source.end_offset
             if not is_claimed and cursor.offset != source.end_offset:
                 with suppress(ConflictError):
                     has_worked |= self._advance(source, cursor, record.offset if record else ABSENT)
@@ -265,7 +269,9 @@ class EndWatch:
             if end.queue in self._queues() or self._accepts(end):
                 self._handle(end)
             else:
-                self._store.put(ends_key(end.queue), msgspec.msgpack.encode(end))
+                with suppress(OriginErasedError):
+                    value = msgspec.msgpack.encode(end)
+                    self._store.put(ends_key(end.queue), value, origins=[end.origin])
         save(next_offset, 0)
         return True
 
@@ -295,7 +301,8 @@ class EndWatch:
             address = ResultAddress.of(letter.headers)
             age_max_ms = UNLIMITED_RECORDS_KEPT_MS if address else _UNADDRESSED_AGE_MAX_MS
             if letter.value and letter.timestamp_ms > cursor.since_ms - age_max_ms:
-                job = JobEnd(topic.group, letter.value, ending_of(letter), letter.timestamp_ms)
+                origin, ending = origin_of(place_of(letter), letter.value), ending_of(letter)
+                job = JobEnd(topic.group, letter.value, ending, letter.timestamp_ms, origin)
                 ends.append(_Found(at, job, address))
         return ends, next_offset
 

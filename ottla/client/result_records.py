@@ -3,6 +3,8 @@
 With that header, a client that ends a job can also end its result, without knowing the framework:
 it repeats the result's value with an :class:`Ending`, which readers show as a failure. If other
 jobs depend on the job, it also leaves a :class:`JobEnd` for a worker.
+
+Each record that has content of a job states that job's origin, and is erased with it.
 """
 
 from __future__ import annotations
@@ -15,6 +17,8 @@ from typing import TYPE_CHECKING, Final, Literal, Self
 import msgspec
 from msgspec import Struct
 
+from ottla.client.job_origins import origin_headers
+from ottla.model.derived_topics import has_results
 from ottla.model.keys import KEY_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -22,8 +26,6 @@ if TYPE_CHECKING:
     from ottla.record.records import Record
 
 type Headers = Iterable[tuple[str, bytes | None]]
-
-TOPIC_SUFFIX: Final = "---states"
 
 UNLIMITED_RECORDS_KEPT_MS: Final = 7 * 86_400_000
 """How long a record without a lifetime is kept at least, such as the state of a chord."""
@@ -51,7 +53,7 @@ class Ending(Struct, frozen=True):
     """Why a job has ended without a result from its worker."""
 
     kind: Literal["cancelled", "dead", "lost"]
-    """By an operator; as a dead letter; or with the worker that had acknowledged it."""
+    """By an operator; as a dead letter; or, up to 0.8.0, with its worker."""
     reason: str
     traceback: str = ""
 
@@ -63,6 +65,7 @@ class JobEnd(Struct, frozen=True):
     value: bytes
     ending: Ending
     timestamp_ms: int
+    origin: bytes = b""
 
 
 class ResultAddress(Struct, frozen=True, array_like=True):
@@ -88,7 +91,7 @@ class ResultAddress(Struct, frozen=True, array_like=True):
             return None
         key = found.key.encode()
         is_valid = len(key) <= KEY_BYTES_MAX and not key.startswith(OWN_KEY_PREFIX)
-        return found if is_valid and found.topic.endswith(TOPIC_SUFFIX) else None
+        return found if is_valid and has_results(found.topic) else None
 
 
 class Cursor(Struct, frozen=True):
@@ -119,7 +122,11 @@ def cursor_in(record: KeyRecord | None) -> Cursor:
 
 
 def headers_for(
-    lifetime_ms: float, progress: Progress | None = None, ending: Ending | None = None
+    lifetime_ms: float,
+    progress: Progress | None = None,
+    ending: Ending | None = None,
+    *,
+    origins: Iterable[bytes] = (),
 ) -> list[tuple[str, bytes]]:
     """Return the headers of a record."""
     headers = [] if math.isinf(lifetime_ms) else [(_LIFETIME, b"%d" % lifetime_ms)]
@@ -127,7 +134,7 @@ def headers_for(
         headers.append((_PROGRESS, b"%d" % progress))
     if ending is not None:
         headers.append((_ENDING, msgspec.json.encode(ending)))
-    return headers
+    return headers + origin_headers(origins)
 
 
 def expiry_ms_of(record: KeyRecord | Record) -> float:

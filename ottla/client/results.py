@@ -22,6 +22,7 @@ from typing import Any, Final
 from ottla.client.admin.job_ends import Ended, end_results
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import DeliveryTimeoutError
+from ottla.client.job_origins import stated_origins
 from ottla.client.keys.keys import Keys
 from ottla.client.keys.session import ATTEMPT_MAX_MS, KeysSession
 from ottla.client.keys.values import ANY, AnyOffset, KeyRecord
@@ -41,6 +42,7 @@ from ottla.model.errors import (
     ConflictError,
     InvalidRequestError,
     MessageTooLargeError,
+    OriginErasedError,
     OttlaError,
     OutcomeUnknownError,
     RecordListTooLargeError,
@@ -65,6 +67,13 @@ _REPEAT_INTERVAL_S: Final = 2
 _UNFINISHED_MAX: Final = 10_000
 """Running tasks whose last write is remembered. Others take three round trips for their next."""
 
+_FAULTS_OF_A_RESULT: Final = (
+    InvalidRequestError,
+    MessageTooLargeError,
+    OriginErasedError,
+    RecordListTooLargeError,
+)
+
 _stores: Final[dict[str, ResultStore]] = {}
 
 
@@ -85,7 +94,7 @@ def until_stored[T](
         next_s = time.monotonic() + _REPEAT_INTERVAL_S
         try:
             return write()
-        except MessageTooLargeError, RecordListTooLargeError, InvalidRequestError:
+        except _FAULTS_OF_A_RESULT:
             raise
         except OttlaError as error:
             if gives_up(error):
@@ -185,10 +194,17 @@ class ResultStore:
         value: bytes | None,
         lifetime_s: float = math.inf,
         if_offset: int | AnyOffset = ANY,
+        *,
+        origins: Sequence[bytes] = (),
     ) -> int:
-        """Write a value, or delete the key with ``None``. Return the record's offset."""
+        """Write a value, or delete the key with ``None``. Return the record's offset.
+
+        Raises :exc:`OriginErasedError` if one of the jobs in ``origins`` has been erased.
+        """
         self._unfinished.discard(key)
-        write = partial(_put, key, value, headers_for(lifetime_s * 1000), if_offset)
+        write = partial(
+            _put, key, value, headers_for(lifetime_s * 1000, origins=origins), if_offset
+        )
         return self._write(write, 0 if value is None else lifetime_s)
 
     def put_once(self, values: Mapping[bytes, bytes], *, if_absent: bytes) -> None:
@@ -207,12 +223,13 @@ class ResultStore:
         lifetime_s: float,
         *,
         since_ms: float = -math.inf,
+        origins: Sequence[bytes] = (),
     ) -> None:
-        """Write a task's state, unless the stored one has got further.
+        """Write a task's state, unless the stored one has got further, or its job is erased.
 
         A failure from before ``since_ms``, when this run began, is that of an earlier run.
         """
-        headers = headers_for(lifetime_s * 1000, progress)
+        headers = headers_for(lifetime_s * 1000, progress, origins=origins)
 
         async def write(client: Keys) -> None:
             known = self._unfinished.discard(key)
@@ -228,7 +245,8 @@ class ResultStore:
             if progress is Progress.UNFINISHED:
                 self._unfinished.put(key, offset)
 
-        self._write(write, lifetime_s)
+        with suppress(OriginErasedError):
+            self._write(write, lifetime_s)
 
     def end(self, ended: Ended) -> None:
         """Make a job's result final without its framework, as a client that cancels it does."""
@@ -238,7 +256,10 @@ class ResultStore:
 
     def renew(self, record: KeyRecord, lifetime_s: float) -> None:
         """Write a record again with another lifetime. Raises ``ConflictError`` if it is old."""
-        headers = headers_for(lifetime_s * 1000, progress_of(record), ending_of(record))
+        origins = stated_origins(record.headers)
+        headers = headers_for(
+            lifetime_s * 1000, progress_of(record), ending_of(record), origins=origins
+        )
         self._write(partial(_put, record.key, record.value, headers, record.offset), lifetime_s)
 
     def _read[T](self, work: Callable[[Keys], Awaitable[T]], timeout_ms: float) -> T | None:

@@ -3,10 +3,13 @@
     INSTALLED_APPS += ["ottla.django"]
     TASKS = {"default": {"BACKEND": "ottla.django.OttlaBackend"}}
 
-``backend`` sends a task as the record that ``records`` defines. In a database transaction,
-``commits`` first stores it in the ``outbox``. The command ``ottla_worker`` runs a
-:class:`~ottla.client.Worker` per queue, whose function is in ``execution``. Both store a task's
-state through ``results``.
+Read in this order:
+
+* ``records.py`` defines a task's record, and ``backend.py`` sends it.
+* ``commits.py`` first stores the task of a database transaction, which ``outbox.py`` then sends.
+* ``execution.py`` runs it, in the :class:`~ottla.client.Worker` that the command ``ottla_worker``
+  starts for each queue.
+* ``results.py`` stores its state.
 """
 
 from ottla.django.backend import OttlaBackend

@@ -7,6 +7,7 @@ for the life of the process. It connects at first use, and runs in the threads t
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -19,6 +20,7 @@ from django.core import checks
 from django.utils import timezone
 
 from ottla.client.admin.queue_creation import ensure_queue
+from ottla.client.job_origins import origin_of
 from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
@@ -47,11 +49,14 @@ from ottla.django.results import (
     task_of,
     update_result,
 )
+from ottla.erasing.origins import Origin
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
 from ottla.record.schedule_headers import milliseconds_of
 from ottla.runtime.futures import may_go_unretrieved, shield
+
+_log = logging.getLogger("ottla.django")
 
 
 class OttlaBackend(BaseTaskBackend):
@@ -129,11 +134,20 @@ class OttlaBackend(BaseTaskBackend):
     def _send(
         self, record: TaskRecord, queue_name: str, value: bytes, headers: list[Header]
     ) -> None:
-        if results := self._results:  # first, so that a failure means that the task was not sent
-            results.save(state_of(record, queue_name))
+        """The state follows the task, because its origin needs the task's offset."""
+        if results := self._results:
             headers = [*headers, results.header(record.id)]
         queue, due = self.ottla_queue(queue_name), _due_time(record.run_after)
-        _shared_by(self.options).sender.call(_Sender.send, queue, value, headers, record.id, due)
+        place = _shared_by(self.options).sender.call(
+            _Sender.send, queue, value, headers, record.id, due
+        )
+        try:
+            if results:
+                results.save_first(state_of(record, queue_name), origin_of(place, value))
+        except OttlaError as error:
+            _log.warning(
+                "task %s was sent, but has no result until it starts: %s", record.id, error
+            )
 
     def get_result(self, result_id: str) -> base.TaskResult:
         """Return a task's current state, or raise ``TaskResultDoesNotExist``."""
@@ -174,7 +188,8 @@ class _Sender:
         headers: list[tuple[str, bytes]],
         task_id: str,
         due: datetime | None,
-    ) -> None:
+    ) -> Origin:
+        """Return where the task is. A scheduled one has only its due time."""
         producer = self._producer
         await producer.start()
         if producer.settings.allow_auto_create_topics:
@@ -185,8 +200,16 @@ class _Sender:
             await shield(creation)
         schedule_id = None if due is None else task_id
         timing = await producer.timing(None if due is None else milliseconds_of(due))
-        await producer.send_and_wait(
+        sent = await producer.send_and_wait(
             queue, value, headers=headers, schedule_id=schedule_id, **timing
+        )
+        if due is not None:
+            return Origin(topic=queue, timestamp_ms=milliseconds_of(due))
+        return Origin(
+            topic=queue,
+            partition=sent.partition,
+            offset=sent.offset,
+            timestamp_ms=sent.timestamp_ms,
         )
 
 

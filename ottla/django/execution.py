@@ -26,8 +26,9 @@ from django.db import close_old_connections
 from django.utils import timezone
 from msgspec import structs
 
+from ottla.client.job_origins import origin_of_delivery
 from ottla.client.results import until_stored
-from ottla.client.worker.job import Job, JobEnded, chosen_outcome
+from ottla.client.worker.job import Job, JobEnded, chosen_outcome, delivery_of
 from ottla.client.worker.time_limit import untimed
 from ottla.django.framework import BaseTaskBackend, InvalidTask, base, normalize_json, signals
 from ottla.django.outbox import is_duplicate
@@ -66,6 +67,7 @@ class _Attempt:
         now = timezone.now()
         workers = [*earlier.worker_ids, *[UNKNOWN_WORKER] * job.attempt][: job.attempt - 1]
         self._results, self._job = results, job
+        self._origin = origin_of_delivery(delivery_of(job)) if results else b""
         self.state = structs.replace(
             new,
             status="RUNNING",
@@ -79,7 +81,9 @@ class _Attempt:
     def save(self, **changes: object) -> None:
         if self._results:
             state = structs.replace(self.state, **changes)
-            _patiently(partial(self._results.save, state, self._job.record.timestamp_ms))
+            _patiently(
+                partial(self._results.save, state, self._origin, self._job.record.timestamp_ms)
+            )
 
     def save_success(self, value: object) -> None:
         """Store the return value. If it is invalid or too large, fail the task without a retry."""

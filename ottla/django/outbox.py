@@ -135,7 +135,7 @@ def has_outbox(database: str) -> bool:
     """Return whether a database has the table. Until it has, each call asks the database."""
     if database not in _databases_with_table and may_have_outbox(database):
         tables = connections[database].introspection.table_names()
-        if model()._meta.db_table in tables:  # noqa: SLF001
+        if "ottla_outbox" in tables:
             _databases_with_table.add(database)
     return database in _databases_with_table
 

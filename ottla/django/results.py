@@ -11,6 +11,7 @@ import math
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from traceback import format_exception
 from typing import Any, Final
 
@@ -23,8 +24,8 @@ from ottla.client.results import ResultStore
 from ottla.django.framework import base
 from ottla.django.options import QUEUE_PREFIX, producer_options, result_lifetime_s
 from ottla.django.records import TaskRecord, decode, encode, import_task
-from ottla.model.errors import MessageTooLargeError
-from ottla.model.keys import KEY_BYTES_MAX
+from ottla.model.errors import ConflictError, MessageTooLargeError, OriginErasedError
+from ottla.model.keys import ABSENT, KEY_BYTES_MAX
 
 _ERRORS_MAX: Final = 20
 _TRACEBACK_CHARACTERS_MAX: Final = 100_000
@@ -74,13 +75,20 @@ class Results:
         ending = ending_of(record)
         return state if ending is None else _ended(state, ending, record.timestamp_ms)
 
-    def save(self, record: ResultRecord, sent_ms: float = -math.inf) -> None:
+    def save(self, record: ResultRecord, origin: bytes, sent_ms: float = -math.inf) -> None:
         """Store a state, unless the task has got further, apart from failing before ``sent_ms``."""
         errors = [(path, text[:_TRACEBACK_CHARACTERS_MAX]) for path, text in record.errors]
         value = encode(msgspec.structs.replace(record, errors=errors[-_ERRORS_MAX:]))
         progress = _PROGRESS.get(record.status, Progress.UNFINISHED)
         if _is_valid(key := _key(record.id)):
-            self._store.advance(key, value, progress, self._lifetime_s, since_ms=sent_ms)
+            advance = partial(self._store.advance, since_ms=sent_ms, origins=[origin])
+            advance(key, value, progress, self._lifetime_s)
+
+    def save_first(self, record: ResultRecord, origin: bytes) -> None:
+        """Store the state of a task that was just sent, unless a worker has been faster."""
+        with suppress(ConflictError, OriginErasedError):
+            key, value = _key(record.id), encode(record)
+            self._store.put(key, value, self._lifetime_s, ABSENT, origins=[origin])
 
     def watch(self, queue_names: Mapping[str, str]) -> EndWatch:
         """Return a thread for the dead letters of queues, given Django's name for each of them."""
@@ -90,7 +98,7 @@ class Results:
                 record = decode(end.value)
                 state = self.load(record.id) or state_of(record, queue_names[end.queue])
                 if state.status not in _PROGRESS:
-                    self.save(_ended(state, end.ending, end.timestamp_ms))
+                    self.save(_ended(state, end.ending, end.timestamp_ms), end.origin)
 
         return EndWatch(self._store, self._options, queue_names.keys, fail)
 

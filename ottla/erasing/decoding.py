@@ -8,6 +8,7 @@ from uuid import UUID
 
 from msgspec import Struct, field
 
+from ottla.erasing.celery_tasks import task_content
 from ottla.model.registry import Registry, SchemaContent
 from ottla.record.builder import Headers
 from ottla.schemas.cache import SchemaCache
@@ -33,8 +34,9 @@ def plain_content(content: bytes | None) -> object:
         text = (content or b"").decode("utf-8-sig").lstrip()
         if text.startswith(_JSON_STARTS):
             value = json.loads(text, strict=False)  # Unlike msgspec, it accepts NaN.
-            is_wrapped = isinstance(value, dict) and value.keys() == _ENVELOPE
-            return value["payload"] if is_wrapped else value
+            if not isinstance(value, dict):
+                return value
+            return value["payload"] if value.keys() == _ENVELOPE else task_content(value)
     return None
 
 

@@ -141,7 +141,7 @@ class AccessControlServicer(access_pb2_grpc.AccessControlServicer):
 
 def _results(results: Iterable[Result[AclResult]]) -> list[access_pb2.AclResult]:
     errors = (each if isinstance(each, OttlaError) else each.error for each in results)
-    return [access_pb2.AclResult(error=error and to_message(error)) for error in errors]
+    return [access_pb2.AclResult(error=to_message(error) if error else None) for error in errors]
 
 
 def _value[N: IntEnum](kind: type[N], number: int) -> N:

@@ -77,3 +77,9 @@ class ErasuresServicer(erasures_pb2_grpc.ErasuresServicer):
         async with self._calls.call("RepeatErasure", context):
             await self._erasures.repeat(request.erasure_id, request.topics, request.repeat_id)
             return erasures_pb2.RepeatErasureResponse()
+
+    async def CheckOrigin(
+        self, request: erasures_pb2.CheckOriginRequest, context: Context
+    ) -> erasures_pb2.CheckOriginResponse:
+        async with self._calls.call("CheckOrigin", context):
+            return erasures_pb2.CheckOriginResponse(erased=self._erasures.is_erased(request.origin))

@@ -13,7 +13,12 @@ _SET_ASIDE_PREFIXES: Final = ("late__", "unmatched__")
 def is_derived(name: str, configs: Mapping[str, str]) -> bool:
     """Return whether the records of a topic with these settings may have origins."""
     del configs
-    return name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES)
+    return name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES) or has_results(name)
+
+
+def has_results(name: str) -> bool:
+    """Return whether a topic has the results of Celery's or Django's tasks, under any prefix."""
+    return name.endswith("---states")
 
 
 def has_internal_keys(name: str) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
@@ -96,6 +96,25 @@ class ErasureRequest:
             )
         return replace(
             self, topics=topics, selections=selections, keys=self.keys if topics else None
+        )
+
+    def with_priorities(self, id_of: Callable[[str], UUID | None]) -> ErasureRequest:
+        """Return it with the topics in which Celery keeps the further priorities of its queues."""
+
+        def steps(name: str) -> list[str]:
+            return [each for step in range(1, 10) if id_of(each := f"{name}---p{step}")]
+
+        if self.offsets is not None:
+            return self
+        selections = [
+            replace(each, topic=name) for each in self.selections for name in steps(each.topic)
+        ]
+        ids = filter(None, (id_of(each) for name in self.topic_names for each in steps(name)))
+        return replace(
+            self,
+            topics=tuple(dict.fromkeys(it for name in self.topics for it in (name, *steps(name)))),
+            selections=tuple(dict.fromkeys((*self.selections, *selections))),
+            topic_ids=self.topic_ids and (*self.topic_ids, *ids),
         )
 
     def check(self) -> None:

@@ -233,3 +233,15 @@ class RepeatErasureRequest(_message.Message):
 class RepeatErasureResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class CheckOriginRequest(_message.Message):
+    __slots__ = ("origin",)
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    origin: bytes
+    def __init__(self, origin: _Optional[bytes] = ...) -> None: ...
+
+class CheckOriginResponse(_message.Message):
+    __slots__ = ("erased",)
+    ERASED_FIELD_NUMBER: _ClassVar[int]
+    erased: bool
+    def __init__(self, erased: _Optional[bool] = ...) -> None: ...

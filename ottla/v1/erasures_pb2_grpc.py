@@ -41,6 +41,11 @@ class ErasuresStub:
                 request_serializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.SerializeToString,
                 response_deserializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.FromString,
                 _registered_method=True)
+        self.CheckOrigin = channel.unary_unary(
+                '/ottla.v1.Erasures/CheckOrigin',
+                request_serializer=ottla_dot_v1_dot_erasures__pb2.CheckOriginRequest.SerializeToString,
+                response_deserializer=ottla_dot_v1_dot_erasures__pb2.CheckOriginResponse.FromString,
+                _registered_method=True)
 
 
 class ErasuresServicer:
@@ -88,6 +93,14 @@ class ErasuresServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CheckOrigin(self, request, context):
+        """For Ottla's workers, before they retry or continue a task: whether an erasure has selected its
+        job. Needs read on the job's topic.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ErasuresServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -115,6 +128,11 @@ def add_ErasuresServicer_to_server(servicer, server):
                     servicer.RepeatErasure,
                     request_deserializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.FromString,
                     response_serializer=ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.SerializeToString,
+            ),
+            'CheckOrigin': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckOrigin,
+                    request_deserializer=ottla_dot_v1_dot_erasures__pb2.CheckOriginRequest.FromString,
+                    response_serializer=ottla_dot_v1_dot_erasures__pb2.CheckOriginResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -253,6 +271,33 @@ class Erasures:
             '/ottla.v1.Erasures/RepeatErasure',
             ottla_dot_v1_dot_erasures__pb2.RepeatErasureRequest.SerializeToString,
             ottla_dot_v1_dot_erasures__pb2.RepeatErasureResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CheckOrigin(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/ottla.v1.Erasures/CheckOrigin',
+            ottla_dot_v1_dot_erasures__pb2.CheckOriginRequest.SerializeToString,
+            ottla_dot_v1_dot_erasures__pb2.CheckOriginResponse.FromString,
             options,
             channel_credentials,
             insecure,

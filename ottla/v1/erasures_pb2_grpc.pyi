@@ -52,6 +52,10 @@ class ErasuresStub:
     """
     RepeatErasure: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.RepeatErasureRequest, _erasures_pb2.RepeatErasureResponse]
     """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
+    CheckOrigin: _grpc.UnaryUnaryMultiCallable[_erasures_pb2.CheckOriginRequest, _erasures_pb2.CheckOriginResponse]
+    """For Ottla's workers, before they retry or continue a task: whether an erasure has selected its
+    job. Needs read on the job's topic.
+    """
 
 @_typing.type_check_only
 class ErasuresAsyncStub(ErasuresStub):
@@ -77,6 +81,10 @@ class ErasuresAsyncStub(ErasuresStub):
     """
     RepeatErasure: _aio.UnaryUnaryMultiCallable[_erasures_pb2.RepeatErasureRequest, _erasures_pb2.RepeatErasureResponse]  # type: ignore[assignment]
     """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
+    CheckOrigin: _aio.UnaryUnaryMultiCallable[_erasures_pb2.CheckOriginRequest, _erasures_pb2.CheckOriginResponse]  # type: ignore[assignment]
+    """For Ottla's workers, before they retry or continue a task: whether an erasure has selected its
+    job. Needs read on the job's topic.
+    """
 
 class ErasuresServicer(metaclass=_abc_1.ABCMeta):
     """Any broker serves these calls. End offsets are exclusive."""
@@ -129,5 +137,15 @@ class ErasuresServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_erasures_pb2.RepeatErasureResponse, _abc.Awaitable[_erasures_pb2.RepeatErasureResponse]]:
         """Apply an erasure again to derived topics, up to their present ends. Needs write on them."""
+
+    @_abc_1.abstractmethod
+    def CheckOrigin(
+        self,
+        request: _erasures_pb2.CheckOriginRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_erasures_pb2.CheckOriginResponse, _abc.Awaitable[_erasures_pb2.CheckOriginResponse]]:
+        """For Ottla's workers, before they retry or continue a task: whether an erasure has selected its
+        job. Needs read on the job's topic.
+        """
 
 def add_ErasuresServicer_to_server(servicer: ErasuresServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -128,6 +128,7 @@ class Error(_message.Message):
         OUTCOME_UNKNOWN: _ClassVar[Error.Code]
         TOPIC_REPLACED: _ClassVar[Error.Code]
         TOPIC_FULL: _ClassVar[Error.Code]
+        ORIGIN_ERASED: _ClassVar[Error.Code]
     NONE: Error.Code
     UNKNOWN_SERVER_ERROR: Error.Code
     OFFSET_OUT_OF_RANGE: Error.Code
@@ -225,6 +226,7 @@ class Error(_message.Message):
     OUTCOME_UNKNOWN: Error.Code
     TOPIC_REPLACED: Error.Code
     TOPIC_FULL: Error.Code
+    ORIGIN_ERASED: Error.Code
     CODE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]

@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 import ottla.v1
+from ottla.erasing.origins import Origin
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.v1 import share_groups_pb2, share_groups_pb2_grpc
 from tests.access.kafka_rows import (
@@ -338,7 +339,12 @@ GRPC_ROWS = [
     row("Archives.ReadReplica", "alter cluster and read topic", topic=TOPIC),
 
     row("Erasures.Erase", "delete topic", erasure_id="-", topics=[TOPIC], until_ms=1),
+    row("Erasures.CheckOrigin", "read topic", origin=Origin(topic=TOPIC).header()[1]),
     row("Erasures.DescribeErasures", NO_RIGHT),
+    row("Erasures.ReportCopy", "read topic",
+        copy={"copy_id": "l" * 16, "kind": "KIND_LOADER", "name": "load", "topics": [TOPIC]}),
+    row("Erasures.ForgetCopies", NO_RIGHT, name="unknown"),
+    row("Erasures.RepeatErasure", "write topic", erasure_id="-", topics=[TOPIC], repeat_id="1"),
 
     row("Backups.SettleTransactions", "alter cluster"),
     row("Backups.ExportMetadata", "alter cluster"),

@@ -47,6 +47,17 @@ def hold(self):
     say("held")
 
 
+@app.task(name="hold_and_retry", bind=True)
+def hold_and_retry(self, name):
+    if self.request.retries:
+        say(f"retried {name}")
+        return
+    say("holding")
+    while not Path("finish").exists():
+        time.sleep(0.01)
+    raise self.retry(exc=KeyError(name), countdown=0)
+
+
 @app.task(name="poison")
 def poison():
     os.kill(os.getpid(), signal.SIGKILL)

@@ -67,6 +67,39 @@ def test_task_of_a_killed_worker_runs_again_although_its_pool_process_lives(site
             second.wait_for("holding, redelivered=True")
 
 
+EARLY = '{"task_acks_late": false}'
+
+
+def test_without_acks_late_only_a_task_whose_process_dies_is_a_dead_letter(site):
+    site.create_queue()
+    with site.worker(SETTINGS=EARLY) as worker, Admin(site.address) as admin:
+        revoked = site.send("hold")
+        worker.wait_for("holding")
+        site.app.control.revoke(revoked.id, terminate=True)
+        site.send("hold", time_limit=1)
+        for name in ("poison", "fail", "ignore", "flaky"):
+            site.send(name)
+        worker.wait_for("echo after two retries")
+        wait_until(lambda: not admin.describe_queue(site.queue).unfinished)
+
+        assert [str(each.call) for each in admin.list_jobs(site.queue, "dead").jobs] == ["poison()"]
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
+def test_warm_shutdown_finishes_a_task_without_acks_late(site, pool):
+    site.create_queue()
+    site.send("hold")
+    with site.worker("-P", pool, SETTINGS=EARLY) as worker, Admin(site.address) as admin:
+        worker.wait_for("holding")
+        worker.process.terminate()
+        worker.wait_for("Warm shutdown")
+        (site.directory / "finish").touch()
+        assert worker.process.wait(30) == 0
+
+        queue = admin.describe_queue(site.queue)
+        assert (queue.unfinished, admin.list_jobs(site.queue, "dead").jobs) == (0, [])
+
+
 def test_warm_shutdown_keeps_the_lock_acknowledges_and_returns_prefetched_tasks(site):
     site.create_queue(record_lock_duration_ms="1000", delivery_count_limit="1")
     site.send("hold")
@@ -216,6 +249,30 @@ def test_prefetched_task_that_lost_its_lock_is_left_to_another_worker(ottla_brok
             assert (busy.end(), idle.end()) == (0, 0)
 
     assert busy.output.read_text().count("echo prefetched") == 1
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_task_without_acks_late_runs_once_through_a_crash_of_the_broker(
+    ottla_broker, tmp_path, is_killed
+):
+    with Site(ottla_broker.grpc, tmp_path) as site, site.worker(SETTINGS=EARLY) as worker:
+        site.send("hold")
+        worker.wait_for("holding")
+        site.send("echo", ["prefetched"])
+        with Admin(site.address) as admin:
+            wait_until(lambda: admin.describe_queue(site.queue).locked == 2)
+        time.sleep(0.2)  # longer than the broker may wait to store the task's start
+        ottla_broker.kill()
+        if is_killed:
+            os.kill(relay_of(worker), signal.SIGKILL)
+            os.killpg(worker.process.pid, signal.SIGKILL)
+        (tmp_path / "finish").touch()
+        ottla_broker.start()
+        with site.worker(SETTINGS=EARLY), Admin(site.address) as admin:
+            wait_until(lambda: not admin.describe_queue(site.queue).unfinished, timeout_s=60)
+            dead = [str(each.call) for each in admin.list_jobs(site.queue, "dead").jobs]
+
+    assert (worker.output.read_text().count("holding"), dead) == (1, ["hold()"] * is_killed)
 
 
 def test_running_task_regains_its_lock_after_a_crash_of_the_broker(ottla_broker, tmp_path):

@@ -20,7 +20,7 @@ class MemoryStore:
     def __init__(self, between=lambda: None):
         self.records, self.between, self.records_read = defaultdict(list), between, 0
 
-    def put(self, key, value, if_offset=ANY):
+    def put(self, key, value, if_offset=ANY, origins=()):
         self.between()
         offset = len(self.records[key])
         if if_offset not in {ANY, offset - 1}:

@@ -1,5 +1,6 @@
 """A record that is delivered again does not run twice, but another one at its offset does run."""
 
+import asyncio
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
@@ -7,6 +8,7 @@ import pytest
 
 from ottla.celery import frames
 from ottla.celery._internal.intake import Intake
+from ottla.client import ConsumerRecord
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Origin, released
 from ottla.model.ids import TopicPartition
 from ottla.simulation.loop import let_pass
@@ -47,7 +49,7 @@ class Queue:
         return self
 
     async def deliver(self, *, value=b"task", partition=0, offset=0, **origin):
-        record = SimpleNamespace(offset=offset, value=value)
+        record = ConsumerRecord("jobs", partition, offset, 0, 0, None, value, ())
         delivery = Delivery(record, TopicPartition("jobs", partition), 1, 5, 0, Origin(**origin))
         self._received([delivery])
         await let_pass(1)
@@ -56,6 +58,9 @@ class Queue:
     def settle(self, delivery, outcome):
         delivery.outcome = outcome
         return True
+
+    def forbid_retry(self, delivery):
+        delivery.no_retry = True
 
     async def start(self):
         pass
@@ -123,3 +128,24 @@ async def test_unfinished_task_runs_again(outcome):
         await queue.deliver()
 
         assert len(queue.tasks) == 2
+
+
+@in_virtual_time
+async def test_task_without_acks_late_frees_its_place_but_keeps_its_job_beyond_its_channel():
+    queue = Queue()
+    queue.intake.set_prefetch(1)
+    queue.intake.consume("jobs")
+    await let_pass(1)
+    running = await queue.deliver()
+    queue.intake.start_run(tag := queue.tasks[0].tag)
+    queue.intake.settle(tag, ACCEPTED)
+    prefetched = await queue.deliver(offset=1)
+
+    stopping = asyncio.create_task(queue.intake.stop(RETURNED))
+    await let_pass(1)
+    assert (len(queue.tasks), prefetched.outcome) == (2, RETURNED)
+    assert (running.no_retry, running.outcome, stopping.done()) == (True, None, False)
+
+    queue.intake.end_run(tag, ACCEPTED)
+    await stopping
+    assert running.outcome is ACCEPTED

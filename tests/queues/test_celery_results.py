@@ -27,7 +27,7 @@ from ottla.client.results import Progress, ResultStore
 from ottla.model.errors import MessageTooLargeError, OttlaError
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.polling import wait_until
-from tests.queues.celery_site import Site
+from tests.queues.celery_site import Site, relay_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 
@@ -362,18 +362,43 @@ def test_large_results_are_passed_on_in_a_new_queue_and_an_existing_one(site, is
         assert chord([text.clone(), text.clone()], app=site.app)(length.clone()).get(60) == 2
 
 
-@pytest.mark.slow
-def test_task_without_acks_late_fails_when_its_worker_is_killed(site):
-    settings = json.dumps({"task_acks_late": False})
-    with site.worker(BACKEND=site.url, SETTINGS=settings) as worker:
-        replaced, result = site.send("ignore"), site.send("hold")
-        worker.wait_for("holding")
-        with Admin(site.address) as admin:
-            wait_until(lambda: not admin.describe_queue(site.queue).unfinished)
-        os.killpg(worker.process.pid, signal.SIGKILL)
+def kill_worker(worker):
+    os.killpg(worker.process.pid, signal.SIGKILL)
 
-        with pytest.raises(exceptions.WorkerLostError, match="no acks_late"):
-            result.get(60)
+
+def kill_container(worker):
+    os.kill(relay := relay_of(worker), signal.SIGSTOP)
+    kill_worker(worker)
+    os.kill(relay, signal.SIGKILL)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kill", "pool"),
+    [
+        (kill_worker, "prefork"),
+        (kill_worker, "solo"),
+        (kill_worker, "threads"),
+        (kill_container, "prefork"),
+    ],
+)
+def test_task_without_acks_late_is_a_failed_dead_letter_when_its_worker_is_killed(site, kill, pool):
+    options = {"BACKEND": site.url, "SETTINGS": json.dumps({"task_acks_late": False})}
+    replaced, result, prefetched = site.send("ignore"), site.send("hold"), site.send("echo", ["a"])
+    with site.worker("-P", pool, **options) as worker, Admin(site.address) as admin:
+        worker.wait_for("holding")
+        wait_until(lambda: admin.describe_queue(site.queue).unfinished == 2)
+        site.send("echo", ["later"])
+        wait_until(lambda: admin.describe_queue(site.queue).locked == 3)
+        kill(worker)
+
+        with site.worker(**options) as second:
+            assert prefetched.get(60) == "a"
+            with pytest.raises(exceptions.WorkerLostError, match="must not run twice"):
+                result.get(60)
+            assert second.end() == 0
+        assert [str(each.call) for each in admin.list_jobs(site.queue, "dead").jobs] == ["hold()"]
+    assert second.output.read_text().count("holding") == 1
     assert replaced.state == "PENDING"
 
 

@@ -36,6 +36,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
     PACKAGE / "cluster" / "rpc" / "follow" / "port.py",  # the same, for a follower's call
     PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
+    PACKAGE / "django" / "outbox_watch.py",  # a driver or a router may raise anything
     PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError
     PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
     PACKAGE / "celery" / "_internal" / "workflows.py",  # a body that cannot be sent fails its chord

@@ -11,7 +11,7 @@
 | the relay                    | ``intake`` for queues, ``streams`` for transient messages |
 |                              | and ``running`` for tasks without ``acks_late``          |
 
-``names``, ``envelopes`` and ``requests`` are their vocabulary.
+``names``, ``envelopes`` and ``requests`` are their vocabulary. ``origins`` is for erasures.
 
 Read in this order:
 

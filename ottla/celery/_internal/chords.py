@@ -60,6 +60,8 @@ class Returned(Struct, frozen=True, tag="returned"):
     result: bytes
     is_void: bool = False
     """Whether it only stands for an added task that was never sent."""
+    origins: tuple[bytes, ...] = ()
+    """Of the jobs whose content ``result`` has. A chord with an erased one never completes."""
 
     @property
     def rank(self) -> int:
@@ -131,7 +133,8 @@ class Chord:
 
     def note(self, entry: _Entry, if_offset: int | AnyOffset = ANY) -> int:
         """Append an entry, and return its offset."""
-        return self._store.put(self._key, msgspec.msgpack.encode(entry), if_offset=if_offset)
+        value, origins = msgspec.msgpack.encode(entry), getattr(entry, "origins", ())
+        return self._store.put(self._key, value, if_offset=if_offset, origins=origins)
 
     def add(self, task_id: str, adder_id: str) -> None:
         """Add a task to the header. Repeating this changes nothing, which keeps the tally early."""

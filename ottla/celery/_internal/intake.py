@@ -23,7 +23,7 @@ from typing import Final
 
 from ottla.celery import frames
 from ottla.celery._internal.operations import Operations, is_transient
-from ottla.client.consumer.record import ConsumerRecord
+from ottla.client.job_origins import origin_of_delivery
 from ottla.client.tasks import ClientTasks
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
@@ -77,6 +77,8 @@ class _Handed:
     delivery: Delivery | None
     """The record's delivery; ``None`` while its lock is lost."""
     is_in_doubt: bool = False
+    is_running: bool = False
+    """Whether it is a task without ``acks_late``, which is settled only at its end."""
 
 
 class Intake:
@@ -99,6 +101,9 @@ class Intake:
         self._prefetch = 0
         self._tags = itertools.count(1)
         self._handed: dict[int, _Handed] = {}
+        self._outlasting: set[int] = set()
+        """Running tasks that the worker has acknowledged, and that so take no place."""
+        self._run_ended = asyncio.Event()
         self._tag_of: dict[_RecordId, int] = {}
         self._accepted: Cache[_RecordId, bool] = Cache(ACCEPTED_MAX)
         self._changed = asyncio.Event()
@@ -130,14 +135,29 @@ class Intake:
         """Respond with one task of a queue, if it has any."""
         self._tasks.spawn(self._get(queue))
 
-    def job_of(self, tag: int) -> tuple[Operations, str, ConsumerRecord] | None:
-        """Return the cluster, the topic and the record of a task that has its lock."""
-        if (handed := self._handed.get(tag)) is None or handed.delivery is None:
-            return None
-        return self._operations, handed.source.topic, handed.delivery.record
+    def start_run(self, tag: int) -> None:
+        """Keep a task's job until :meth:`end_run`, and forbid its retry."""
+        if (handed := self._handed.get(tag)) is not None:
+            handed.is_running = True
+            if handed.delivery is not None:
+                handed.source.consumer.forbid_retry(handed.delivery)
+            self._changed.set()
+
+    def end_run(self, tag: int, outcome: Outcome) -> None:
+        """Settle the job of such a task."""
+        self._outlasting.discard(tag)
+        self._settle(tag, outcome)
+        self._run_ended.set()
 
     def settle(self, tag: int, outcome: Outcome) -> None:
         """Acknowledge a task."""
+        if tag in self._handed and self._handed[tag].is_running:
+            self._outlasting.add(tag)
+            self._changed.set()
+        else:
+            self._settle(tag, outcome)
+
+    def _settle(self, tag: int, outcome: Outcome) -> None:
         if (handed := self._handed.pop(tag, None)) is None:
             return
         del self._tag_of[handed.record_id]
@@ -148,15 +168,26 @@ class Intake:
             source.handed -= 1
             is_locked = source.consumer.settle(handed.delivery, outcome)
         if not is_locked and outcome is not RETURNED:
-            text = f"a task of queue {source.queue} lost its lock, so another worker may repeat it"
+            fate = (
+                "it may be a dead letter" if handed.is_running else "another worker may repeat it"
+            )
+            text = f"a task of queue {source.queue} lost its lock, so {fate}"
             self._send(frames.Log(logging.WARNING, text))
         self._changed.set()
 
-    async def stop(self, outcome: Outcome) -> None:
-        """Settle the worker's tasks with an outcome, return the others, and disconnect."""
-        self._tasks.cancel()
+    def keep_only_runs(self, outcome: Outcome) -> bool:
+        """Take no more tasks, and settle the worker's; return whether some are still running."""
+        self._active.clear()
         for tag in list(self._handed):
             self.settle(tag, outcome)
+        return bool(self._outlasting)
+
+    async def stop(self, outcome: Outcome) -> None:
+        """Settle the worker's tasks, wait for the running ones, return the others, disconnect."""
+        while self.keep_only_runs(outcome):
+            self._run_ended.clear()
+            await self._run_ended.wait()
+        self._tasks.cancel()
         for source in self._sources:
             self._return_surplus(source)
             source.consumer.set_capacity(0)
@@ -229,6 +260,8 @@ class Intake:
             elif (tag := self._tag_of.get(record_id)) is not None:
                 self._forget_lock(self._handed[tag])
                 self._handed[tag].delivery = delivery
+                if self._handed[tag].is_running:
+                    source.consumer.forbid_retry(delivery)
                 source.handed += 1
                 source.extra = max(0, source.extra - 1)
             else:
@@ -271,7 +304,8 @@ class Intake:
     # --- Handing tasks to the worker ------------------------------------------------------------
 
     def _room(self, source: _Source) -> int:
-        return max(0, self._prefetch - len(self._handed)) if source.queue in self._active else 0
+        taken = len(self._handed) - len(self._outlasting)
+        return max(0, self._prefetch - taken) if source.queue in self._active else 0
 
     def _rank(self, source: _Source) -> tuple[int, int | str]:
         match self._operations.layout.order:
@@ -326,7 +360,8 @@ class Intake:
         source.turn = self._tag_of[record_id] = tag = next(self._tags)
         source.handed += 1
         self._handed[tag] = _Handed(source, record_id, delivery)
-        return frames.Task(tag, source.queue, delivery.record.value or b"", delivery.attempt)
+        value, origin = delivery.record.value or b"", origin_of_delivery(delivery)
+        return frames.Task(tag, source.queue, value, delivery.attempt, origin)
 
     async def _has_waiting(self, source: _Source) -> bool:
         partitions = await self._operations.topics.partitions([source.topic])

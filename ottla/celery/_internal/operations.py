@@ -18,7 +18,7 @@ from ottla.celery._internal.options import warn_once
 from ottla.celery._internal.outages import OutageWatch
 from ottla.celery._internal.revocations import Revocations
 from ottla.celery._internal.topics import Topics
-from ottla.client.admin.session import AdminSession, session_of
+from ottla.client.admin.session import session_of
 from ottla.client.clock import monotonic_ms
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
@@ -31,8 +31,10 @@ from ottla.model.errors import (
     MessageTooLargeError,
     OttlaError,
     TopicFullError,
+    UnsupportedVersionError,
 )
 from ottla.model.limits import BATCH_BYTES_MAX
+from ottla.v1.erasures_pb2 import CheckOriginRequest
 
 if TYPE_CHECKING:
     from ottla.client.admin.admin import Admin
@@ -87,10 +89,6 @@ class Operations:
         """Connect, unless that is done."""
         await self._producer.start()
 
-    def admin_session(self) -> AdminSession:
-        """Return the connections, once they are made."""
-        return session_of(self._producer.admin)
-
     async def stop(self) -> None:
         """Wait briefly for posted messages, and disconnect."""
         if self._posts:
@@ -141,8 +139,17 @@ class Operations:
                 return sum([await self._whole_admin().purge_queue(topic) for topic in topics])
             case requests.FindEnd(stream):
                 return await self.topics.end_of(stream)
+            case requests.IsErased(origin):
+                return await self._is_erased(origin)
             case _:
                 assert_never(request)
+
+    async def _is_erased(self, origin: bytes) -> bool:
+        session, request = session_of(self._producer.admin), CheckOriginRequest(origin=origin)
+        with suppress(UnsupportedVersionError):  # brokers of 0.8.0
+            response = await session.call_any(lambda to: to.erasures.CheckOrigin, request)
+            return bool(response.erased)
+        return False
 
     def _whole_admin(self) -> Admin:
         from ottla.client.admin.admin import Admin  # noqa: PLC0415 -- senders do not need it

@@ -129,10 +129,18 @@ class CloseReplies(_Request, frozen=True):
     key: str
 
 
+class IsErased(_Request, frozen=True):
+    """Return whether an erasure has selected the job with this origin."""
+
+    origin: bytes
+
+
 ReplyRequest = OpenReplies | TakeReply | ReturnReply | CloseReplies
 """Only the relay performs these."""
 
-AdminRequest = Bind | ListBindings | Exists | CountMessages | CountConsumers | Purge | FindEnd
+AdminRequest = (
+    Bind | ListBindings | Exists | CountMessages | CountConsumers | Purge | FindEnd | IsErased
+)
 
 ClusterRequest = Ping | Publish | Post | AdminRequest
 

@@ -21,7 +21,7 @@ from celery import exceptions, states
 from celery.backends.base import KeyValueStoreBackend
 from kombu.utils.encoding import ensure_bytes
 
-from ottla.celery._internal import patience
+from ottla.celery._internal import origins, patience
 from ottla.celery._internal.options import (
     layout_of,
     producer_options,
@@ -33,6 +33,7 @@ from ottla.client.result_records import Ending, Progress, ResultAddress, ending_
 from ottla.client.results import ResultStore, is_outage, until_stored
 from ottla.model.errors import ConflictError, MessageTooLargeError
 from ottla.model.keys import ABSENT
+from ottla.model.share_delivery import LOST_CAUSE
 
 _SHORTENED_CHARACTERS: Final = 100_000
 """Of the text and of the traceback of an exception that is too large to store."""
@@ -158,18 +159,21 @@ class KeyBackend(KeyValueStoreBackend):
         **_: Any,
     ) -> Any:
         meta = self._get_result_meta(result, state, traceback, request) | {"task_id": task_id}
+        origin = origins.of_request(request)
         try:
-            self._advance(meta)
+            self._advance(meta, origin)
         except MessageTooLargeError:
             if state not in states.EXCEPTION_STATES:
                 raise
             error = shortened(self.exception_to_python(result))
             meta |= dict.fromkeys(meta.keys() & {"args", "kwargs"})  # of `result_extended`
             traceback = traceback and traceback[:_SHORTENED_CHARACTERS]
-            self._advance(meta | {"result": self.prepare_exception(error), "traceback": traceback})
+            self._advance(
+                meta | {"result": self.prepare_exception(error), "traceback": traceback}, origin
+            )
         return result
 
-    def _advance(self, meta: dict[str, Any]) -> None:
+    def _advance(self, meta: dict[str, Any], origin: bytes) -> None:
         """A failure gives way to a later run's state, and to ``PENDING``, which resets it."""
         state, task, since_ms = meta["status"], patience.running_task(), -math.inf
         progress = Progress.FAILED if state in states.READY_STATES else Progress.UNFINISHED
@@ -185,6 +189,7 @@ class KeyBackend(KeyValueStoreBackend):
             Progress.SUCCEEDED if state == states.SUCCESS else progress,
             self._lifetime_s("result_failure_expires" if state == states.FAILURE else None),
             since_ms=since_ms,
+            origins=[origin, *origins.current()],
         )
 
     def _final_meta(self, task_id: str) -> dict[str, Any] | None:
@@ -201,7 +206,8 @@ def failure_of(ending: Ending) -> tuple[Exception, str]:
     """Return the exception and the state of a task whose job has ended without its worker."""
     if ending.kind == "cancelled":
         return exceptions.TaskRevokedError(ending.reason), states.REVOKED
-    kind = exceptions.WorkerLostError if ending.kind == "lost" else exceptions.TaskError
+    is_lost = ending.kind == "lost" or ending.reason.endswith(LOST_CAUSE)
+    kind = exceptions.WorkerLostError if is_lost else exceptions.TaskError
     return kind(ending.reason), states.FAILURE
 
 

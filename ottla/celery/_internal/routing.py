@@ -23,7 +23,7 @@ from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 from kombu.transport.virtual.base import UNDELIVERABLE_FMT, UndeliverableWarning
 
-from ottla.celery._internal import control, envelopes, names, requests, rpc, worker_hooks
+from ottla.celery._internal import control, envelopes, names, origins, requests, rpc, worker_hooks
 from ottla.celery._internal.names import Stream
 from ottla.celery._internal.options import warn_once
 from ottla.celery.publisher import Publisher
@@ -386,6 +386,9 @@ class RoutingChannel(virtual.Channel):
 
     def route(self, message: Message, exchange: str, routing_key: str) -> list[requests.Outgoing]:
         """Complete a message, declare its reply queue, and return a record per destination."""
+        origin = origins.continued_by(message)
+        if origin and self.publisher.perform(requests.IsErased(origin)):
+            return []  # It would bring the erased job's arguments or result back.
         if reply_queue := rpc.reply_queue_of(message):
             reply_queue(self).declare()
         elif name := rpc.deferred_queue_of(message):

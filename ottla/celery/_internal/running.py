@@ -1,45 +1,42 @@
-"""Gives a result to the tasks that were acknowledged early, and whose worker has then ended.
+"""Finds the jobs of running tasks that have no ``acks_late``, in the relay.
 
-The brokers have finished such a job, but the relay outlives its worker. So it keeps the record from
-the acknowledgement to the end of the task, and reports what is left when it exits.
+Celery acknowledges such a task at its start, so that it never runs twice. Its job stays locked
+instead, and is marked so that the brokers make it a dead letter if the lock is lost. The task can
+outlast its channel, so its end arrives on any socket, under an id that is unique in the process.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from typing import Final
 
-from ottla.celery._internal.operations import Operations
-from ottla.client.admin.job_ends import EndReporter
-from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.result_records import Ending
+from ottla.celery._internal.intake import Intake
+from ottla.client.worker.delivery import ACCEPTED, rejected
+from ottla.model.share_delivery import LOST_CAUSE
 
-_LOST: Final = Ending("lost", "the worker ended while it ran the task, which has no acks_late")
+_LOST: Final = rejected(LOST_CAUSE)
 
 
 class RunningTasks:
-    """See above. The two messages about a task come from any thread, and so in any order."""
+    """See above."""
 
     def __init__(self) -> None:
-        self._running: dict[int, tuple[Operations, str, ConsumerRecord] | None] = {}
+        self._running: dict[int, tuple[Intake, int]] = {}
+        self._has_worker = True
 
-    def start(self, run_id: int, job: tuple[Operations, str, ConsumerRecord] | None) -> None:
-        """Note the acknowledgement, with the job's cluster, queue and record if those are known."""
-        if run_id in self._running:
-            del self._running[run_id]
-        else:
-            self._running[run_id] = job
+    def start(self, run_id: int, intake: Intake, tag: int) -> None:
+        """Note that a task has started."""
+        intake.start_run(tag)
+        self._running[run_id] = intake, tag
+        if not self._has_worker:
+            self.end(run_id, is_lost=True)
 
-    def finish(self, run_id: int) -> None:
-        """Note the end of the task."""
-        self.start(run_id, None)
+    def end(self, run_id: int, *, is_lost: bool) -> None:
+        """Finish a task's job, or make it a dead letter if its process has died."""
+        if (found := self._running.pop(run_id, None)) is not None:
+            found[0].end_run(found[1], _LOST if is_lost else ACCEPTED)
 
-    async def report(self) -> None:
-        """End the results of the unfinished tasks."""
-        jobs: dict[Operations, list[tuple[str, ConsumerRecord]]] = defaultdict(list)
-        for operations, queue, record in filter(None, self._running.values()):
-            jobs[operations].append((queue, record))
-        for operations, its in jobs.items():
-            async with EndReporter(operations.admin_session()) as reporter:
-                for queue, record in its:
-                    await reporter.add(queue, record.value, record.headers, _LOST)
+    def lose_all(self) -> None:
+        """Make dead letters of the tasks that the worker has left unfinished."""
+        self._has_worker = False
+        for run_id in list(self._running):
+            self.end(run_id, is_lost=True)

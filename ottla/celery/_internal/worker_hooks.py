@@ -18,11 +18,13 @@ from typing import Any, Final
 
 from celery import signals
 from celery._state import _get_active_apps
+from celery.exceptions import WorkerLostError
 
 from ottla.model.errors import OttlaError
 from ottla.runtime.private_names import UnsupportedVersionError, require_private_names
 
 _worker_pids: Final[set[int]] = set()
+_DEATHS: Final = (WorkerLostError, SystemExit, KeyboardInterrupt)
 _run_ids: Final = itertools.count(1)
 
 
@@ -33,9 +35,9 @@ class _WithdrawnError(Exception):
 def install() -> None:
     """Connect to the signals of Celery's workers."""
     signals.worker_init.connect(_worker_starts)
+    signals.task_received.connect(_follow_run)  # first, because it replaces methods
     signals.task_received.connect(_task_received)
     signals.task_received.connect(_protect_chord)
-    signals.task_received.connect(_follow_run)
 
 
 def is_ours(backend: Any) -> bool:
@@ -104,13 +106,9 @@ def _protect_chord(request: Any, **_: Any) -> None:
 
 
 def _follow_run(request: Any, **_: Any) -> None:
-    """Tell the relay when a task that is acknowledged at its start has ended; see ``running``."""
-    follow = getattr(request.message.channel, "follow_run", None)
-    if follow is None or request.task.acks_late or not is_ours(request.task.backend):
-        return
-    if request.store_errors or any((request._payload[2] or {}).values()):  # noqa: SLF001
+    """Tell the relay when a task without ``acks_late`` starts and ends; see ``running``."""
+    if hasattr(request.message.channel, "start_run") and not request.task.acks_late:
         request.__class__ = _followed(request.__class__)
-        follow(request.message.delivery_tag, partial(_run_id_at_ack, weakref.ref(request)))
 
 
 @lru_cache(maxsize=1024)
@@ -118,38 +116,59 @@ def _followed(base: Any) -> type:
     from celery.worker import state  # noqa: PLC0415
 
     class Request(base):
-        run_id, has_ended = 0, False
+        run_id, has_failed = 0, False
 
-        def on_success(self, *arguments: Any, **options: Any) -> Any:
-            super().on_success(*arguments, **options)
-            self._end_run()
+        def on_accepted(self, *arguments: Any, **options: Any) -> None:
+            self.run_id = next(_run_ids)
+            self.message.channel.start_run(self.message.delivery_tag, self.run_id)
+            super().on_accepted(*arguments, **options)
 
-        def on_failure(self, *arguments: Any, **options: Any) -> Any:
-            super().on_failure(*arguments, **options)
-            self._end_run()
+        def on_success(self, *arguments: Any, **options: Any) -> None:
+            self._end_with(partial(super().on_success, *arguments, **options), has_returned=True)
+
+        def on_failure(self, info: Any, *arguments: Any, **options: Any) -> None:
+            is_death = isinstance(_error_in(info), _DEATHS)
+            report = partial(super().on_failure, info, *arguments, **options)
+            self._end_with(report, is_death=is_death)
 
         def on_timeout(self, soft: bool, timeout: float) -> None:  # noqa: FBT001
-            super().on_timeout(soft, timeout)
-            if not soft:
-                self._end_run()
+            report = partial(super().on_timeout, soft, timeout)
+            report() if soft else self._end_with(report)
 
-        def _end_run(self) -> None:
-            """In a cold shutdown, Celery ends tasks without a final result."""
-            if self.has_ended or self._already_cancelled or state.should_terminate is not None:
-                return
-            self.has_ended = True
-            if self.run_id:
-                self.message.channel.end_run(self.run_id)
+        def send_event(self, kind: str, **fields: Any) -> None:
+            # After a death, Celery may instead find a stored success, or retry the task.
+            self.has_failed |= kind == "task-failed"
+            super().send_event(kind, **fields)
+            if kind == "task-revoked":  # a terminated greenlet ends without a callback
+                self._end_run(is_lost=False)
+
+        def _end_with(
+            self,
+            report: Callable[[], object],
+            *,
+            has_returned: bool = False,
+            is_death: bool = False,
+        ) -> None:
+            """There is no result if the report fails, or if a cold shutdown has ended the task."""
+            is_lost = True
+            try:
+                report()
+                is_cut_short = self._already_cancelled or state.should_terminate is not None
+                is_lost = (is_cut_short and not has_returned) or (is_death and self.has_failed)
+            finally:
+                self._end_run(is_lost=is_lost)
+
+        def _end_run(self, *, is_lost: bool) -> None:
+            run_id, self.run_id = self.run_id, 0
+            if run_id:
+                self.message.channel.end_run(run_id, is_lost=is_lost)
 
     return Request
 
 
-def _run_id_at_ack(reference: Callable[[], Any]) -> int:
-    """Return 0 unless the task is running. It may end in another thread at any moment."""
-    if (request := reference()) is None or not request.time_start:
-        return 0
-    request.run_id = run_id = next(_run_ids)
-    return 0 if request.has_ended else run_id
+def _error_in(info: Any) -> Any:
+    wrapped = getattr(info.exception, "exc", None)
+    return wrapped if isinstance(wrapped, BaseException) else info.exception
 
 
 def _success_was_stored(reference: Callable[[], Any]) -> Any:
@@ -168,9 +187,7 @@ def _has_rejoined(request: Any) -> bool:
 
 def _on_failure(reference: Callable[[], Any], info: Any, *arguments: Any, **options: Any) -> Any:
     """Celery rejects a task without a reason, and sends its signals in the pool's processes."""
-    request, error = reference(), info.exception
-    if isinstance(wrapped := getattr(error, "exc", None), BaseException):
-        error = wrapped
+    request, error = reference(), _error_in(info)
     texts = "".join(format_exception_only(error)), info.traceback or ""
     # A frame's texts are UTF-8, which has no lone surrogates.
     reason, traceback = (each.strip().encode(errors="backslashreplace").decode() for each in texts)

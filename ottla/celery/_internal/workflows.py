@@ -22,18 +22,22 @@ from typing import Any, Final
 from celery import exceptions, maybe_signature, signals, states
 from celery.app.task import Context
 from celery.backends.base import KeyValueStoreBackend
+from celery.exceptions import QueueNotFound
 from celery.result import ResultSet, allow_join_result
 from celery.utils.functional import _regen, maybe_list
 from kombu.exceptions import EncodeError
 from kombu.utils.encoding import ensure_bytes
 
-from ottla.celery._internal import patience, worker_hooks
+from ottla.celery._internal import origins, patience, worker_hooks
 from ottla.celery._internal.canvas import Signature, unsent_in
 from ottla.celery._internal.chords import BODY_SUFFIX, Chord, Returned, Sized, chord_key_of
+from ottla.celery._internal.options import layout_of
 from ottla.celery._internal.result_keys import KeyBackend, despite_soft_limit, failure_of, shortened
+from ottla.client.job_origins import origin_of
 from ottla.client.result_records import JobEnd, Progress, progress_of
 from ottla.client.results import Watch
-from ottla.model.errors import MessageTooLargeError
+from ottla.erasing.origins import Origin
+from ottla.model.errors import MessageTooLargeError, OriginErasedError
 
 _log = logging.getLogger("ottla.celery")
 
@@ -83,7 +87,7 @@ class WorkflowBackend(KeyBackend):
         call_errbacks: bool = True,  # noqa: FBT001, FBT002
         state: str = states.FAILURE,
     ) -> None:
-        with patience.finishing():
+        with patience.finishing(), origins.writing_for(origins.of_request(request)):
             if request and self._has_ended_in_time(task_id, exc):
                 self.rejoin_chord(request)
                 return
@@ -165,7 +169,7 @@ class WorkflowBackend(KeyBackend):
 
     def mark_as_ended(self, request: Any, end: JobEnd, *, is_trusted: bool) -> None:
         """Do what the job's worker has not done. An untrusted job's signatures are never run."""
-        with patience.finishing():
+        with patience.finishing(), origins.writing_for(end.origin):
             meta = self._final_meta(request.id)
             if meta and meta["status"] == states.SUCCESS:
                 self.rejoin_chord(request)
@@ -200,9 +204,17 @@ class WorkflowBackend(KeyBackend):
         if not isinstance(results, _regen) and any(isinstance(it, ResultSet) for it in results):
             shape = self.encode({"result": self.app.GroupResult(group_id, results).as_tuple()})
             self._retrying(self.store.put, self.get_key_for_group(group_id), ensure_bytes(shape))
-        with suppress(EncodeError, MessageTooLargeError):  # each member has it too
+        with suppress(EncodeError, MessageTooLargeError, QueueNotFound):  # each member has it too
             key = self.get_key_for_chord(group_id, BODY_SUFFIX)
-            self._retrying(self.store.put, key, ensure_bytes(self.encode(body)))
+            value = ensure_bytes(self.encode(body))
+            self._retrying(self.store.put, key, value, origins=self._origins_of_unsent(body, value))
+
+    def _origins_of_unsent(self, signature: Any, value: bytes) -> list[bytes]:
+        """A signature has ``args`` and ``kwargs``, as its job will."""
+        if (broker := self.app.connection_for_write()).transport_cls != "ottla":
+            return []
+        queue = self.app.amqp.router.route(dict(signature.options), signature.task)["queue"].name
+        return [origin_of(Origin(topic=topic), value) for topic in layout_of(broker).topics(queue)]
 
     def body_of(self, group_id: str) -> Signature | None:
         """Return a chord's body, for a member whose own copy is unreadable or untrusted."""
@@ -238,7 +250,10 @@ class WorkflowBackend(KeyBackend):
                 self._send_body(body, request.group, members)
             except exceptions.ChordError as error:
                 _log.exception("chord %s failed", request.group)
-                self.chord_error_from_stack(body, error)
+                with origins.writing_for(
+                    *next((it.origins for it in members if it.has_failed), ())
+                ):
+                    self.chord_error_from_stack(body, error)
             self._retrying(self._chord(request.group).close)
 
     def chord_error_from_stack(self, callback: Any, exc: BaseException | None = None) -> Any:
@@ -282,9 +297,14 @@ class WorkflowBackend(KeyBackend):
         called = getattr(request, "_ottla_called", ())
         encoded = ensure_bytes(self.encode([self.encode_result(result, state), *called]))
         has_failed = state in states.PROPAGATE_STATES
-        member = Returned(str(request.id), request.group_index, has_failed, encoded)
+        sources = (origins.of_request(request), *origins.current())
+        member = Returned(
+            str(request.id), request.group_index, has_failed, encoded, origins=sources
+        )
         lazy = () if has_failed else getattr(request, "_ottla_unsent", ())
-        return self._retrying(self._chord(request.group).join, member, lazy)
+        with suppress(OriginErasedError):
+            return self._retrying(self._chord(request.group).join, member, lazy)
+        return None
 
     def _send_body(self, body: Any, group_id: str, members: list[Returned]) -> None:
         """The errors begin as those of Celery's own backends, because applications match them."""

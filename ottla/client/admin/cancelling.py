@@ -22,6 +22,7 @@ from ottla.client.admin.queue_state import members_and_partitions
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
 from ottla.client.result_records import Ending, ResultAddress
+from ottla.erasing.origins import Origin
 from ottla.model.errors import (
     GroupAuthorizationError,
     GroupIdNotFoundError,
@@ -32,6 +33,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
+from ottla.record.records import Record
 from ottla.runtime.bounded_map import for_each
 from ottla.v1 import share_groups_pb2 as pb
 
@@ -162,7 +164,7 @@ class Cancellation:
                     if each.offset not in reported:
                         reported.add(each.offset)
                         self.count += 1
-                        await self._reporter.add(self._name, each.value, each.headers, self._ending)
+                        await self._report(_place_of(partition, each), each)
 
         try:
             await for_each(pieces, cancel, at_once=_REQUESTS_AT_ONCE)
@@ -191,8 +193,11 @@ class Cancellation:
             await for_each(filter(None, groups), cancel, at_once=_REQUESTS_AT_ONCE)
         finally:
             for job in cancelled:
-                await self._reporter.add(self._name, job.value, job.headers, self._ending)
+                await self._report(Origin(topic=self._name, key=job.key), job)
             await self._reporter.flush()
+
+    async def _report(self, place: Origin, job: Record | JobDescription) -> None:
+        await self._reporter.add(self._name, place, job.value, job.headers, self._ending)
 
 
 @asynccontextmanager
@@ -254,3 +259,13 @@ def _backwards(ranges: Sequence[_Range]) -> Iterator[list[_Range]]:
                 yield group
                 group, count = [], 0
     yield group
+
+
+def _place_of(partition: TopicPartition, record: Record) -> Origin:
+    return Origin(
+        topic=partition.topic,
+        partition=partition.partition,
+        offset=record.offset,
+        timestamp_ms=record.timestamp_ms,
+        key=record.key,
+    )

@@ -37,6 +37,7 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Backoff, Retries
 from ottla.client.result_records import UNLIMITED_RECORDS_KEPT_MS, Ending, ResultAddress, cursor_key
 from ottla.client.settings import connection_options
+from ottla.erasing.origins import Origin
 from ottla.model import dead_letters as names
 from ottla.model.errors import (
     InvalidRecordError,
@@ -110,6 +111,8 @@ class DeadLetter:
     """The end of the last attempt's traceback, if its worker sent one."""
     source_log: str = field(default="", repr=False, compare=False)
     """Without a copy: identifies the log that had the original at ``offset``."""
+    source_timestamp_ms: int | None = field(default=None, repr=False, compare=False)
+    """The original record's timestamp."""
 
     @property
     def error(self) -> str:
@@ -232,7 +235,19 @@ async def end_results(admin: ShareGroupAdmin, topic: LetterTopic, offsets: Offse
                 if place not in handled:
                     handled[place] = await reporter.cursor_offset(*place)
                 if offset >= handled[place]:
-                    await reporter.add(topic.group, letter.value, letter.headers, ending_of(letter))
+                    job = place_of(letter), letter.value, letter.headers
+                    await reporter.add(topic.group, *job, ending_of(letter))
+
+
+def place_of(letter: DeadLetter) -> Origin:
+    """Return what a dead letter states of its job's record."""
+    return Origin(
+        topic=letter.topic,
+        partition=letter.partition,
+        offset=letter.offset,
+        timestamp_ms=letter.source_timestamp_ms,
+        key=letter.key,
+    )
 
 
 def ending_of(letter: DeadLetter) -> Ending:
@@ -446,6 +461,7 @@ def _letter(partition: int, record: Record, stated: Mapping[str, str]) -> DeadLe
         cause=stated.get(names.MESSAGE, ""),
         traceback=stated.get(names.TRACEBACK, ""),
         source_log=stated.get(names.SOURCE_LOG, ""),
+        source_timestamp_ms=number(names.TIMESTAMP),
         attempts=number(names.DELIVERY_COUNT),
         topic=stated.get(names.TOPIC, ""),
         partition=number(names.PARTITION),

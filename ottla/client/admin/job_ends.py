@@ -12,7 +12,6 @@ import logging
 import math
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
@@ -20,6 +19,7 @@ import msgspec
 
 from ottla.client.admin.session import AdminSession
 from ottla.client.clock import monotonic_ms
+from ottla.client.job_origins import origin_headers, origin_of, stated_origins
 from ottla.client.keys.values import KeyRecord
 from ottla.client.result_records import (
     ENDS_KEY,
@@ -35,9 +35,11 @@ from ottla.client.result_records import (
     headers_for,
     progress_of,
 )
+from ottla.erasing.origins import Origin
 from ottla.model.errors import (
     ConflictError,
     MessageTooLargeError,
+    OriginErasedError,
     OttlaError,
     OutcomeUnknownError,
     StorageError,
@@ -104,15 +106,18 @@ class EndReporter:
             for topic in self._topics.values():
                 await topic.stop()
 
-    async def add(self, queue: str, value: bytes | None, headers: Headers, ending: Ending) -> None:
+    async def add(
+        self, queue: str, place: Origin, value: bytes | None, headers: Headers, ending: Ending
+    ) -> None:
         """Report a job, if it has the address of a result."""
         if self.has_failed or (address := ResultAddress.of(headers)) is None:
             return
+        origin = origin_of(place, value)
         value = value if value and address.has_followers else b""
         if self._size_bytes + len(value) > _BYTES_AT_ONCE or len(self._waiting) >= _JOBS_AT_ONCE:
             await self.flush()
         self._size_bytes += len(value)
-        self._waiting.append(Ended(address, JobEnd(queue, value, ending, 0)))
+        self._waiting.append(Ended(address, JobEnd(queue, value, ending, 0, origin)))
 
     async def flush(self) -> None:
         """Write what was added."""
@@ -166,8 +171,9 @@ class EndReporter:
 async def end_results(left: dict[bytes, Ended], now_ms: int, keys: Keys) -> None:
     """End the results that are unfinished, and remove from ``left`` what is done.
 
-    Only a worker's write causes a repetition.
+    Only a worker's write causes a repetition. An erased job is found by writing one at a time.
     """
+    count_max = len(left)
     while left:
         records: list[tuple[bytes, bytes, list[tuple[str, bytes]]]] = []
         offsets, size_bytes = {}, 0
@@ -175,17 +181,27 @@ async def end_results(left: dict[bytes, Ended], now_ms: int, keys: Keys) -> None
             value = _unfinished_value(last, now_ms)
             if value is None:
                 del left[key]
-            elif not records or size_bytes + len(value) < _BYTES_AT_ONCE:
+            elif not records or (
+                size_bytes + len(value) < _BYTES_AT_ONCE and len(records) < count_max
+            ):
                 address, end = left[key]
-                headers = headers_for(address.lifetime_ms or math.inf, Progress.FAILED, end.ending)
+                origins = [end.origin, *stated_origins(last.headers if last and value else ())]
+                lifetime_ms = address.lifetime_ms or math.inf
+                headers = headers_for(lifetime_ms, Progress.FAILED, end.ending, origins=origins)
                 records.append((key, value, headers))
                 offsets[key] = last.offset if last else ABSENT
                 size_bytes += len(value)
-        if records:
-            with suppress(ConflictError, OutcomeUnknownError):
+        try:
+            if records:
                 await keys.append_many(records, if_offsets=offsets, incarnation=ANY_INCARNATION)
-                for key in offsets:
-                    del left[key]
+        except ConflictError, OutcomeUnknownError:
+            continue
+        except OriginErasedError:
+            count_max = 1
+            if len(records) > 1:
+                continue
+        for key in offsets:
+            del left[key]
 
 
 def _unfinished_value(last: KeyRecord | None, now_ms: int) -> bytes | None:
@@ -197,13 +213,20 @@ def _unfinished_value(last: KeyRecord | None, now_ms: int) -> bytes | None:
 def _appending(ends: Sequence[JobEnd]) -> Callable[[Keys], Awaitable[None]]:
     """A cancelled job's own callbacks do not run, so a worker of any queue can handle it."""
     records = [
-        (ENDS_KEY if end.ending.kind == "cancelled" else ends_key(end.queue), encoded)
-        for end, encoded in zip(ends, map(msgspec.msgpack.encode, ends), strict=True)
+        (
+            ENDS_KEY if end.ending.kind == "cancelled" else ends_key(end.queue),
+            msgspec.msgpack.encode(end),
+            origin_headers([end.origin]),
+        )
+        for end in ends
     ]
 
     async def append(keys: Keys) -> None:
         try:
             await keys.append_many(records)
+        except OriginErasedError:
+            for end in ends if len(ends) > 1 else ():
+                await _appending([end])(keys)
         except MessageTooLargeError as error:  # such a job is alone in its batch
             _log.warning("the tasks after a large ended task keep an unfinished result: %s", error)
 

@@ -66,6 +66,11 @@ def chosen_outcome(job: Job) -> Outcome | None:
     return job._outcome  # noqa: SLF001 -- not for applications
 
 
+def delivery_of(job: Job) -> Delivery:
+    """Return the delivery for which a job runs."""
+    return job._delivery  # noqa: SLF001 -- not for applications
+
+
 def _milliseconds(after: object) -> int:
     after_s = after.total_seconds() if isinstance(after, timedelta) else after
     if isinstance(after_s, bool) or not isinstance(after_s, int | float):

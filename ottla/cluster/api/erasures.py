@@ -47,6 +47,9 @@ class ErasuresService(Protocol):
     async def repeat(self, erasure_id: str, topics: Sequence[str], repeat_id: str) -> None:
         """Apply an erasure again to derived topics, up to their present ends."""
 
+    def is_erased(self, origin: bytes) -> bool:
+        """Return whether an erasure has selected the record with this encoded origin."""
+
     async def erase(self, request: ErasureRequest) -> None:
         """Return when the erasure is in the metadata. Repeating a request changes nothing."""
 

@@ -13,6 +13,7 @@ from hashlib import blake2b
 from typing import Final
 
 from ottla.cluster.api.access import CALLER, AccessService
+from ottla.cluster.api.erased_jobs import ErasedJobs
 from ottla.cluster.api.erasures import AskLogEnds
 from ottla.cluster.api.holdings import AskHoldings
 from ottla.cluster.api.metadata_cache import MetadataCache
@@ -24,10 +25,12 @@ from ottla.cluster.serving.erasures.selections import Selections, selections_of
 from ottla.cluster.serving.erasures.status import Family, statuses_of
 from ottla.controller.erasures import derived_topics, reached_topics
 from ottla.controller.requests import RecordErasure
+from ottla.erasing.origins import HEADER, origins_in
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
 from ottla.model.erasures import SALT_BYTES, Erasure, Holding, ReachKind, TopicReach
 from ottla.model.errors import InvalidRequestError, ResourceNotFoundError
+from ottla.model.ids import TopicId
 from ottla.model.image import BrokerImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
@@ -69,6 +72,15 @@ class BrokerErasuresService:
         self._ask_log_ends = ask_log_ends
         self._ask_holdings = ask_holdings
         self._workers = workers
+        self._erased_jobs = ErasedJobs(metadata)
+
+    def is_erased(self, origin: bytes) -> bool:
+        for each in origins_in([(HEADER, origin)]):
+            self._access.check(Operation.READ, Resource(ResourceType.TOPIC, each.topic))
+            return self._erased_jobs.includes(each)
+        raise InvalidRequestError(
+            f"the origin is not valid; specify the value of a header {HEADER}"
+        )
 
     async def erase(self, request: ErasureRequest) -> None:
         async for topic in paced(request.topic_names):
@@ -76,6 +88,9 @@ class BrokerErasuresService:
         request.check()
         request = request.without_internal_keys()
         await self._catch_up.wait()
+        named, request = request.topic_names, request.with_priorities(self._topic_id)
+        for topic in set(request.topic_names).difference(named):
+            self._access.check(Operation.DELETE, Resource(ResourceType.TOPIC, topic))
         selections = await self._selections(request)
         if (known := self._known(request.erasure_id)) is not None:
             _check_is_same(known, request, selections)
@@ -164,6 +179,10 @@ class BrokerErasuresService:
         count = sum(len(topic.partitions) for topic, _ in topics)
         request = RecordErasure(erasure=erasure, asked_at_ms=asked_at_ms, partition_count=count)
         await self._controller.submit(request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS)
+
+    def _topic_id(self, name: str) -> TopicId | None:
+        topic = self._metadata.image.topics.get(name)
+        return topic.topic_id if topic else None
 
     def _known(self, erasure_id: str) -> Erasure | None:
         number = self._metadata.erasures.number_of(erasure_id)

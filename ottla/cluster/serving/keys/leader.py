@@ -116,11 +116,13 @@ class LocalKeys:
         remove_later: Callable[[RemovedSegments, int], None],
         tasks: TaskSupervisor,
         limits: LeaderLimits | None = None,
+        check_results: Callable[[Partition, Sequence[RecordBatch]], None] = lambda *_: None,
     ) -> None:
         """``produce`` must accept publishers; ``readers`` are the threads for reads from disk."""
         self._partitions = partitions
         self._indexes = indexes
         self._produce = produce
+        self._check_results = check_results
         self._confirmations = confirmations
         self._readers = readers
         self._limits = limits or LeaderLimits()
@@ -382,6 +384,7 @@ class LocalKeys:
         timeout_ms: int,
     ) -> None:
         led.partition.check_can_append(ACKS_ALL, led.partition.producers_use)
+        self._check_results(led.partition, part.batches)
         base_offset = led.partition.log.log_end_offset
         timeout_ms = min(timeout_ms, PRODUCE_TIMEOUT_MAX_MS)
         pending = self._produce.begin_produce([part], acks=ACKS_ALL, timeout_ms=timeout_ms)
