@@ -79,7 +79,7 @@ def copying_topics(image: ClusterImage) -> list[tuple[TopicImage, ReachKind]]:
             reached.append((topic, _INTERNAL_KINDS[name]))
         elif name.startswith(dead_letters.TOPIC_PREFIX) or allows_dead_letters(topic.configs):
             reached.append((topic, ReachKind.DEAD_LETTERS))
-        if is_derived(name, topic.configs):
+        if is_derived(name):
             reached.append((topic, ReachKind.DERIVED))
     return reached
 
@@ -87,7 +87,7 @@ def copying_topics(image: ClusterImage) -> list[tuple[TopicImage, ReachKind]]:
 def derived_topics(image: ClusterImage, names: Sequence[str]) -> list[tuple[TopicImage, ReachKind]]:
     """Return the topics in which an erasure is to be repeated; raises an :exc:`OttlaError`."""
     topics = [_erasable(image, name, ReachKind.DERIVED) for name in dict.fromkeys(names)]
-    if not topics or not all(is_derived(each.name, each.configs) for each in topics):
+    if not topics or not all(is_derived(each.name) for each in topics):
         raise InvalidRequestError(
             "an erasure can only be repeated in topics that Ottla derives; specify at least one"
         )

@@ -1,6 +1,5 @@
 """Recognises the topics whose records Ottla derives from others (:mod:`ottla.erasing.origins`)."""
 
-from collections.abc import Mapping
 from typing import Final
 
 GRPC_SERVERS: Final = "ottla.grpc.servers"
@@ -10,9 +9,8 @@ _STATE_PREFIXES: Final = ("changelog__", "repartition__")
 _SET_ASIDE_PREFIXES: Final = ("late__", "unmatched__")
 
 
-def is_derived(name: str, configs: Mapping[str, str]) -> bool:
-    """Return whether the records of a topic with these settings may have origins."""
-    del configs
+def is_derived(name: str) -> bool:
+    """Return whether the records of a topic may have origins."""
     return name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES) or has_results(name)
 
 

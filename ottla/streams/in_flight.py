@@ -57,7 +57,7 @@ class InFlight:
         ends: Offsets = {}
         others = {checkpoint_topic(self._group), *self._inputs.topics}
         for name, topic in self._topics.all_topics.items():
-            if is_derived(name, {}) and name not in others:
+            if is_derived(name) and name not in others:
                 size = topic.broker_config.num_partitions
                 ends |= end_offsets(self._topics._admin.admin_client, name, size)
         return ends

@@ -215,3 +215,26 @@ def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):
 
     wait_until(lambda: "stopped loading topic notes" in listed(), listed, timeout_s=PATIENCE_S)
     assert "tables remain" in reader.run("ottla connect remove events")
+
+
+def test_customer_is_erased_from_the_warehouse_as_the_page_on_erasures_shows(reader):
+    reader.store.execute("""
+        DROP TABLE IF EXISTS orders;
+        CREATE TABLE customers (id int PRIMARY KEY, email text);
+        CREATE TABLE orders (id int PRIMARY KEY, customer_id int, address text);
+        INSERT INTO customers VALUES (777, 'quince@example.com'), (8, 'other@example.com');
+        INSERT INTO orders VALUES (1, 777, 'quince lane'), (777, 8, 'other lane')""")
+    reader.until_equal("customers")
+    reader.until_equal("orders")
+    page = PAGE.with_name("erasure.md").read_text()
+    delete, erase, prove = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)[0].splitlines()
+
+    reader.run(delete)
+    reader.run(f"{erase} --yes")
+    proof = reader.run(prove)
+
+    assert re.search(r"confirmed by\s+all brokers; the loader shop-load", proof), proof
+    assert reader.warehouse.execute("SELECT id FROM orders").fetchall() == [(777,)]
+    for table in ("customers", "orders"):
+        records = reader.run(f"ottla consume shop.public.{table} --from-beginning")
+        assert ("quince" in records, "other" in records) == (False, True)
