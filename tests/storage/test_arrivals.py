@@ -70,6 +70,17 @@ def test_segment_that_begins_with_a_future_timestamp_is_rolled_in_time(site):
     assert site.log.roll_if_due(now_ms=WALL_MS + LogConfig().segment_ms + 1)
 
 
+def test_arrival_by_a_clock_that_was_ahead_counts_from_its_correction(site):
+    site.append(after_ms=YEAR_MS)
+    site.start_after(YEAR_MS)
+
+    assert [site.start_after(0), site.start_after(WEEK_MS), site.start_after(WEEK_MS + 1)] == [
+        0,
+        0,
+        1,
+    ]
+
+
 def test_rewriting_the_file_after_a_check_does_not_make_records_younger(site):
     site.append()
     site.start_after(1)

@@ -65,13 +65,14 @@ class LogRetention:
         self.removals: Final = LogRemovals()
         self._has_new_arrivals = False
 
-    def load_arrivals(self, topic_ids: Mapping[TopicPartition, TopicId]) -> None:
-        """Give the logs that were just opened their stored arrival times."""
+    def resume(self, topic_ids: Mapping[TopicPartition, TopicId]) -> None:
+        """Give the logs that were just opened their arrival times, and :meth:`remove_deleted`."""
         stored = read_arrivals(self._directory, file_system=self._file_system)
         for name, log in self._logs.items():
             if name in topic_ids:
                 log.arrivals.replace(stored.get((topic_ids[name], name.partition), ()))
                 log.arrivals.truncate_to(log.log_end_offset)
+        self.remove_deleted()
 
     def note_arrivals(
         self, high_watermarks: Mapping[TopicPartition, Offset], *, wall_ms: int

@@ -99,16 +99,16 @@ class Arrivals:
         marks, offered = self.marks, self._take_offered(committed, epoch_at)
         if offered:
             marks = [*offered, *(each for each in marks if each[0] > offered[-1][0])]
-        is_changed = bool(offered)
+        is_changed = bool(offered) or max(self._marks[1], default=wall_ms) > wall_ms
         marked_end = max(committed.start, marks[-1][0] if marks else 0)
         for segment in segments:
             if (end_offset := min(segment.extent.next_offset, committed.stop)) > marked_end:
-                # A clock may have been ahead before the other brokers corrected it.
-                marks.append((end_offset, min(segment.written_ms(), wall_ms)))
+                marks.append((end_offset, segment.written_ms()))
                 marked_end, is_changed = end_offset, True
         if is_changed:
             ends = {segment.base_offset for segment in segments}
-            live = [each for each in marks if each[0] > committed.start]
+            # A clock may have been ahead before the other brokers corrected it.
+            live = [(at, min(time_ms, wall_ms)) for at, time_ms in marks if at > committed.start]
             self.replace(_thinned(live, ends, wall_ms))
         return is_changed
 
