@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import contextmanager
 from functools import cached_property
@@ -27,12 +27,11 @@ from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata, upgraded_for_erasures
 from ottla.backup.restore_erasures import Decisions, RestoreErasures
 from ottla.backup.store import BackupStore
-from ottla.client.admin.importing import expiry_time_ms
+from ottla.client.admin.stakes.topic_records import SOON_MS
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
 from ottla.config.lineage import Lineage
 from ottla.config.mirroring import is_mirrored
 from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
-from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import (
     RESTORE_REPLACES,
     RESTORE_SOURCE,
@@ -45,7 +44,7 @@ from ottla.erasing.decoding import ContentDecoder
 from ottla.erasing.filter import Eraser
 from ottla.model.erasures import Erasure
 from ottla.model.replacing import replace
-from ottla.model.topic_names import CONSUMER_OFFSETS, INTERNAL_TOPICS, TRANSACTION_STATE
+from ottla.model.topic_names import INTERNAL_TOPICS, TRANSACTION_STATE
 from ottla.model.wording import counted, duration, named
 from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import batches_in
@@ -57,7 +56,7 @@ _RETENTION: Final = "retention.ms"
 class Selection:
     """One backup, up to a point in time."""
 
-    _unexpiring: Collection[str] = ()
+    _expired: Sequence[str] = ()
     """The topics that are restored without a time limit."""
     added_erasures = 0
     """How many erasures it applies besides those in the backup's metadata."""
@@ -221,7 +220,7 @@ class Selection:
         if topic.name in INTERNAL_TOPICS:
             return configs
         configs |= self._configs
-        if topic.name in self._unexpiring:
+        if topic.name in self._expired and _RETENTION not in self._configs:
             configs[_RETENTION] = "-1"
         configs |= missing_defaults(configs)
         before = ExistingTopic.of(topic.name, self.metadata.image)
@@ -237,17 +236,14 @@ class Selection:
         is_known = is_recorded and not is_mirrored(configs)
         return lineage if is_known else replace(lineage, is_complete=False)
 
-    def keep_expired(self, now_ms: int) -> list[str]:
-        """Lift ``retention.ms`` where it would delete restored records, and return those topics.
+    def keep_archived(self, topics: Sequence[TopicBackup], now_ms: int) -> list[str]:
+        """Lift ``retention.ms`` where it would delete what goes to an archive; return those topics.
 
-        A value in ``configs`` stays, and is a reason for a warning.
+        Other records arrive anew. These count from the time of the backup, because every server
+        must write the same objects. A value in ``configs`` stays, and is a reason for a warning.
         """
-        if _RETENTION in self._configs:
-            return []
-        topics = [each for each in self.topics if each.name not in INTERNAL_TOPICS]
-        names = [each.name for each in topics if self._has_expired(each, now_ms)]
-        self._unexpiring = {*self._unexpiring, *names}
-        return names
+        self._expired = [each.name for each in topics if self._is_older_than_kept(each, now_ms)]
+        return [] if _RETENTION in self._configs else list(self._expired)
 
     def settings_of(self, topic: TopicBackup) -> TopicSettings:
         """Return those settings together with the source's defaults, as far as they are known."""
@@ -332,22 +328,15 @@ class Selection:
         return are_skipped == {True, False}
 
     def _expiry_warnings(self, now_ms: int) -> Iterator[str]:
-        if expired := [topic.name for topic in self.topics if self._has_expired(topic, now_ms)]:
+        if self._expired and _RETENTION in self._configs:
             yield (
-                f"records of {named(expired)} are older than retention.ms, so the brokers may "
-                "delete them within minutes; --config retention.ms=-1 keeps them"
+                f"archived records of {named(self._expired)} are older than retention.ms, so the "
+                "brokers may delete them within minutes; --config retention.ms=-1 keeps them"
             )
         if expired := [topic.name for topic in self.topics if self._has_old_keys(topic, now_ms)]:
             yield (
                 f"keys of {named(expired)} are older than key.ttl.ms, so they will be absent; "
                 "--config key.ttl.ms=-1 keeps them"
-            )
-        age_ms = now_ms - min(self.manifest.time_ms, self.until_ms or now_ms)
-        has_groups = any(topic.name == CONSUMER_OFFSETS for topic in self.topics)
-        if has_groups and age_ms > int(SETTINGS["offsets.retention.minutes"].default) * 60_000:
-            yield (
-                f"the groups' offsets are {duration(age_ms)} old, so they may expire within "
-                "minutes; start the brokers with a higher offsets.retention.minutes"
             )
 
     def _until_warnings(self, until_ms: int) -> Iterator[str]:
@@ -392,21 +381,10 @@ class Selection:
                     return manifest.number
         return None
 
-    def _has_expired(self, topic: TopicBackup, now_ms: int) -> bool:
-        settings = self.settings_of(topic)
-        if "delete" not in settings.cleanup_policy or settings.retention_ms < 0:
-            return False
-        time_ms = expiry_time_ms(settings.retention_ms, now_ms)
-        return _has_records_before(topic, time_ms) or any(
-            0 <= self._first_timestamp_ms(each) < time_ms for each in topic.partitions
-        )
-
-    def _first_timestamp_ms(self, partition: PartitionBackup) -> int:
-        """Return that of the first batch, which may be far older than the rest of its chunk."""
-        chunks = (each for each in partition.chunks if each.file not in self.skipped)
-        batches = (batch.header for each in chunks for batch in batches_in(self._read(each)))
-        kept = (each for each in batches if each.last_offset >= partition.start_offset)
-        return next((each.max_timestamp for each in kept), -1)
+    def _is_older_than_kept(self, topic: TopicBackup, now_ms: int) -> bool:
+        kept_ms = self.settings_of(topic).retention_ms
+        age_ms = now_ms - self.manifest.time_ms
+        return kept_ms >= 0 and age_ms + min(SOON_MS, kept_ms // 2) > kept_ms
 
     def _has_old_keys(self, topic: TopicBackup, now_ms: int) -> bool:
         ttl_ms = key_ttl_ms(self.configs_of(topic))

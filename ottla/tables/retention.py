@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Sized
 from contextlib import suppress
 from typing import Final
@@ -28,15 +27,14 @@ def open_topic(
     settings: ProducerSettings,
     topic: str,
     partitions_for: Callable[[str], Sized],
-    oldest_ms: int,
     size_bytes: int,
 ) -> None:
-    """Raise :exc:`InvalidConfigError` if an existing topic would delete such rows.
+    """Raise :exc:`InvalidConfigError` if an existing topic would delete some of the rows.
 
     ``partitions_for`` is the method of a producer, which creates a missing topic.
     """
     is_compressed = settings.compression_type not in (None, "none")
-    if oldest_ms >= time.time_ns() // 1_000_000 and size_bytes <= UNCHECKED_BYTES_MAX:
+    if is_compressed or size_bytes <= UNCHECKED_BYTES_MAX:
         partitions_for(topic)
         return
 
@@ -49,12 +47,7 @@ def open_topic(
                 entries = await admin.describe_configs([resource], keys=RETENTION_SETTINGS)
                 found = {each.key: each.value for each in entries[resource]}
             rows = Import(topic, found, is_new=is_new)
-            limits = rows.exceeded_limits(
-                now_ms=time.time_ns() // 1_000_000,
-                oldest_ms=oldest_ms,
-                partition_bytes=0 if is_compressed else size_bytes // partitions,
-            )
-            await rows.lift(admin, limits, _log.info)
+            await rows.keep(admin, size_bytes // partitions, _log.info)
 
     thread = LoopThread.acquire()
     try:

@@ -24,7 +24,6 @@ from ottla.client.settings import (
     ProducerSettings,
     read_settings,
 )
-from ottla.config.topic_setting import INT64_MAX
 from ottla.model.errors import InvalidConfigError, OttlaError, TransactionAbortableError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
@@ -114,7 +113,7 @@ def write(
         nan_as_null=nan_as_null,
         integers=integers,
     )
-    count, size_bytes, oldest_ms = 0, 0, INT64_MAX
+    count, size_bytes = 0, 0
     with SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
         with pa.ipc.new_stream(spool, _RECORDS) as writer:
             for some in rows:
@@ -124,11 +123,9 @@ def write(
                 writer.write_batch(records)
                 count += records.num_rows
                 size_bytes += records["key"].nbytes + records["value"].nbytes
-                if (first_ms := pc.min(records["timestamp_ms"]).as_py()) is not None:
-                    oldest_ms = min(oldest_ms, first_ms)
         spool.seek(0)
         with blocking.Producer(settings.bootstrap_servers, **options) as producer:
-            open_topic(settings, topic, producer.partitions_for, oldest_ms, size_bytes)
+            open_topic(settings, topic, producer.partitions_for, size_bytes)
             is_atomic = settings.transactional_id is not None
             _send(producer, topic, pa.ipc.open_stream(spool), count, is_atomic=is_atomic)
     return count

@@ -114,19 +114,6 @@ def test_topic_is_altered_until_it_accepts_a_file(user, address, tmp_path):
     assert "acknowledged: 1 record" in user.run(*produce)
 
 
-def test_retention_is_lifted_for_old_records(user, address, tmp_path):
-    file = tmp_path / "old.csv"
-    file.write_text("id,at\n1,2020-01-31T12:00:00Z\n")
-    produce = ("produce", "old", file, "--timestamp-field", "at")
-
-    user.run("topic", "create", "old")
-
-    user.follow("client/admin/importing.py", "topic alter --config", user.run(*produce, status=1))
-
-    user.run(*produce)
-    assert "1580472000000" in user.run("consume", "old", "--from-beginning", "--format", "%T")
-
-
 def test_retention_is_lifted_for_a_large_file(user, address, tmp_path):
     file = tmp_path / "large.log"
     file.write_text("a line\n" * 20_000)

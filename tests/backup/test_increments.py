@@ -152,25 +152,12 @@ async def test_point_in_time_chooses_a_backup_and_warns_of_what_it_lacks(world, 
     assert chosen(second_ms + 5_000) == (2, "backup 2 was created 5 s before the time of --until")
 
 
-async def test_restore_warns_of_records_that_retention_would_delete(world, source):
+async def test_old_backup_with_records_and_offsets_needs_no_warning(world, source):
     await source.write("web", b"a")
-    await world.back_up(source)
-    later_ms = now_ms() + 8 * 86_400_000
-
-    (warning,) = Selection(world.store).warnings(now_ms=later_ms)
-
-    assert "records of web are older than retention.ms" in warning
-    assert not [*Selection(world.store, configs={"retention.ms": "-1"}).warnings(now_ms=later_ms)]
-
-
-async def test_restore_warns_of_group_offsets_that_would_expire(world, source):
     await source.admin.alter_group_offsets("billing", {WEB: 0})
     await world.back_up(source)
 
-    (warning,) = Selection(world.store).warnings(now_ms=now_ms() + 8 * 86_400_000)
-
-    assert "higher offsets.retention.minutes" in warning
-    assert not [*Selection(world.store).warnings(now_ms=now_ms() + 6 * 86_400_000)]
+    assert not [*Selection(world.store).warnings(now_ms=now_ms() + 8 * 86_400_000)]
 
 
 async def test_restore_of_a_recreated_topic_names_the_backup_of_its_predecessor(world, source):

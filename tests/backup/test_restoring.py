@@ -241,24 +241,26 @@ async def test_point_in_time_names_the_earlier_backup_of_records_that_are_all_go
 
 
 @pytest.mark.parametrize(
-    ("configs", "time_ms", "now_ms", "warns"),
-    [
-        ({"retention.ms": "10"}, 5, 10, False),
-        ({"retention.ms": "10"}, 5, 11, True),
-        ({"retention.ms": "10"}, 0, 11, True),
-        ({"retention.ms": "0"}, 5, 6, True),
-        ({"retention.ms": "10"}, -1, 99, False),
-        ({"retention.ms": "-1"}, 5, 99, False),
-        ({"retention.ms": "10", "cleanup.policy": "compact"}, 5, 99, False),
-    ],
+    ("kept_ms", "now_ms", "warns"), [(10, 105, False), (10, 106, True), (-1, 999, False)]
 )
 @in_virtual_time
-async def test_restore_warns_only_of_records_that_retention_would_delete(
-    configs, time_ms, now_ms, warns
+async def test_restore_warns_only_of_archived_records_that_a_given_retention_would_delete(
+    kept_ms, now_ms, warns
 ):
-    cluster = await backups_at(with_records(time_ms), 100)
+    cluster = await backups_at(with_records(5), 100)
+    selection = cluster.select(configs={"retention.ms": str(kept_ms)})
 
-    assert ("older than retention.ms" in warnings(cluster, now_ms, configs=configs)) is warns
+    assert selection.keep_archived(selection.topics, now_ms) == []
+    assert ("older than retention.ms" in " ".join(selection.warnings(now_ms=now_ms))) is warns
+
+
+@in_virtual_time
+async def test_topic_whose_archived_records_would_expire_at_once_loses_its_retention():
+    selection = (await backups_at(with_records(5), 100)).select()
+    topic = selection.topics[-1]
+
+    assert selection.keep_archived([topic], 100 + WEEK_MS) == [topic.name]
+    assert selection.configs_of(topic)["retention.ms"] == "-1"
 
 
 @pytest.mark.parametrize(("now_ms", "warns"), [(15, False), (16, True)])
@@ -271,13 +273,11 @@ async def test_restore_warns_of_keys_that_have_outlived_their_ttl(now_ms, warns)
 
 
 @in_virtual_time
-async def test_age_of_group_offsets_counts_from_the_point_in_time():
+async def test_settings_for_a_restore_do_not_apply_to_internal_topics():
     cluster = Scripted()
     cluster.create(CONSUMER_OFFSETS)
     await backups_at(cluster, 100)
 
-    assert warnings(cluster, 100 + WEEK_MS) == warnings(cluster, 2 * WEEK_MS, topic="web") == ""
-    assert "offsets are 7 d old" in warnings(cluster, 100 + WEEK_MS, until_ms=99)
     selection = cluster.select(configs={"retention.ms": "1"})
     assert [selection.configs_of(each) for each in selection.topics] == [{}, {"retention.ms": "1"}]
 

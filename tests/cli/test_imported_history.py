@@ -36,26 +36,13 @@ def importing(request, tmp_path):
     return "topic copy web target" if is_copy else f"produce target {file} --timestamp-field at"
 
 
-async def test_new_topic_keeps_old_records(script, importing):
-    assert "Set retention.ms=-1" in await script.run(importing)
-
-    assert (await script.settings("target"))["retention.ms"] == "-1"
-    assert len(await script.cluster.values("target")) == 2
-
-
-async def test_existing_topic_that_would_delete_old_records_gets_none(script, importing):
+async def test_old_records_are_imported_without_a_change_of_the_retention(script, importing):
     await script.cluster.create("target")
 
-    assert "keeps records for 7 d (retention.ms)" in await script.run(importing, status=1)
+    await script.run(importing)
 
-    assert await script.settings("target") == {}
-    assert await script.cluster.records("target") == []
-
-
-async def test_copy_does_not_override_a_specified_retention(script):
-    printed = await script.run("topic copy web target --config retention.ms=1d", status=1)
-
-    assert "keeps records for 1 d" in printed
+    assert "retention.ms" not in await script.settings("target")
+    assert len(await script.cluster.values("target")) == 2
 
 
 @pytest.mark.integration
@@ -82,7 +69,7 @@ async def test_restored_topic_keeps_old_records_and_has_its_offsets(script, back
 
     await script.run(f"restore {backups} --topic web")
 
-    assert await script.settings("web") == {"retention.ms": "-1"}
+    assert "retention.ms" not in await script.settings("web")
     assert (await script.admin.group_offsets("billing"))[WEB].offset == 1
 
 
@@ -94,17 +81,3 @@ async def test_offsets_are_left_out_under_another_name_or_on_request(script, bac
     await script.run(f"restore {backups} --topic web {option}")
 
     assert {each.topic for each in await script.admin.group_offsets("billing")} == {"recent"}
-
-
-async def test_specified_retention_that_deletes_restored_records_needs_a_yes(script, backups):
-    printed = await script.stopped(f"restore {backups} --topic web --as a --config retention.ms=1d")
-
-    assert "older than retention.ms" in printed
-
-
-async def test_restored_cluster_lifts_only_the_retention_that_would_delete(
-    script, backups, tmp_path
-):
-    printed = await script.run(f"restore {backups} --data {tmp_path}/new")
-
-    assert "would have deleted restored records: web." in printed

@@ -22,7 +22,6 @@ from ottla.cli.records.produce import produce
 from ottla.client import NewTopic, blocking
 from ottla.client.schemas.errors import SchemaNotFoundError
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.model.administration import ConfigResource
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import TopicPartition
 from ottla.schemas.model import Schema, SchemaType
@@ -200,23 +199,20 @@ def test_unsuitable_column_is_rejected(topic, options, problem):
         topic.write(pa.table({"x": [1.0], "naive": [NEW_YEAR.replace(tzinfo=None)]}), **options)
 
 
-@pytest.mark.parametrize("at", [ORDERS["at"], pa.array([0], pa.timestamp("ms", "UTC"))])
-def test_rows_that_an_existing_topic_would_delete_are_not_written(servers, at):
-    topic = Topic(servers, **{"retention.ms": "60000"})
+def test_rows_that_exceed_the_size_of_an_existing_topic_are_not_written(servers):
+    topic = Topic(servers, **{"retention.bytes": "1000"})
 
-    with pytest.raises(InvalidConfigError, match="keeps records for 1 min"):
-        topic.write(pa.table({"at": at}), timestamp="at")
+    with pytest.raises(InvalidConfigError, match=r"\(retention.bytes\)"):
+        topic.write(pa.table({"text": ["x" * 100_000]}), compression_type="none")
 
     with blocking.Admin(servers) as admin:
         assert admin.describe_topics([topic.name])[0].partitions[0].high_watermark == 0
 
 
-def test_topic_that_a_write_creates_keeps_old_rows(servers):
-    tables.write("history", ORDERS.select(["at"]), timestamp="at", bootstrap_servers=servers)
+def test_rows_that_are_older_than_the_retention_are_written(servers):
+    topic = Topic(servers, **{"retention.ms": "60000"})
 
-    resource = ConfigResource.topic("history")
-    with blocking.Admin(servers) as admin:
-        assert admin.describe_configs([resource], keys=["retention.ms"])[resource][0].value == "-1"
+    assert topic.write(ORDERS.select(["at"]), timestamp="at") == len(ORDERS)
 
 
 @pytest.mark.parametrize(("options", "written"), [({}, 2), ({"transactional_id": "all"}, 0)])

@@ -308,8 +308,7 @@ def restore(
 
     With --data or --log-dir, this writes the data directories of a new cluster, which you then
     start. With --topic, it creates a new topic in a running cluster. Records keep their offsets.
-    Existing records are never overwritten. A topic whose retention would delete restored records
-    gets retention.ms=-1.
+    Existing records are never overwritten. Their retention counts from the restore.
 
     If there is no backup, DIR may be the archive of the lost cluster. That restores its archived
     records, their topics' settings and the schemas, and does not change the archive.

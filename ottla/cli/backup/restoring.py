@@ -126,7 +126,7 @@ def topic(
         is_renamed = name != selection.topics[0].name
         with_offsets = not is_renamed and not isinstance(selection, ArchiveSelection)
     offsets = offsets_in(selection) if with_offsets else {}
-    unexpiring = _prepare(selection, SystemClock().wall_ms(), yes=yes)
+    _confirm(selection, SystemClock().wall_ms(), yes=yes)
 
     async def restore(admin: Admin) -> Replaced:
         advance = progress.advance
@@ -143,7 +143,6 @@ def topic(
         result = with_admin(connection, restore)
     print(f"Restored topic {name} from {_described(selection)}: {progress.summary()}.")
     _print_erasures(selection)
-    _print_unexpiring([name] if unexpiring else [])
     for key, value in result.kept.items():
         print(f"It has {key}={value} as in the source, instead of this cluster's default.")
     if result.appended:
@@ -162,10 +161,12 @@ def cluster(selection: Selection, target: Target, *, yes: bool) -> None:
     """Restore the directories of all brokers, or of one."""
     layout, now_ms = _layout(selection.metadata.image, target), SystemClock().wall_ms()
     directories = _directories(layout, target)
-    unexpiring = _prepare(selection, now_ms, yes=yes)
+    topics = archived_topics(selection)
+    unexpiring = [] if target.archive is None else selection.keep_archived(topics, now_ms)
+    _confirm(selection, now_ms, yes=yes)
     location = None if target.archive is None else checked_location(target.archive)
     archive = None
-    if (topics := archived_topics(selection)) and location is not None:
+    if topics and location is not None:
         store = open_backups(location)
         selection.add_erasures(archived_erasures(store, selection.manifest.cluster_id))
         archive = ArchiveWriter(selection, store.objects, store.calls)
@@ -233,18 +234,16 @@ def _print_erasures(selection: Selection) -> None:
         print(f"Skipped what was in doubt of {plural(len(skipped), 'erasure')} {named(skipped)}.")
 
 
-def _prepare(selection: Selection, now_ms: int, *, yes: bool) -> list[str]:
-    """Confirm what the result would lack, and return the topics whose retention is lifted."""
-    unexpiring = selection.keep_expired(now_ms)
+def _confirm(selection: Selection, now_ms: int, *, yes: bool) -> None:
+    """Confirm what the result would lack."""
     confirm_stakes(list(selection.warnings(now_ms=now_ms)), "Restore nevertheless?", yes=yes)
-    return unexpiring
 
 
 def _print_unexpiring(names: Sequence[str]) -> None:
     if names:
         print(
             "These topics have retention.ms=-1, because their retention would have deleted "
-            f"restored records: {', '.join(names)}. Set it again once those are no longer needed."
+            f"archived records: {', '.join(names)}. Set it again once those are no longer needed."
         )
 
 

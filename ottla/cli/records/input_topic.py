@@ -14,7 +14,7 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.importing import RETENTION_SETTINGS, Import
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
 from ottla.model.administration import ConfigResource
-from ottla.model.errors import InvalidConfigError, OttlaError, UnknownTopicOrPartitionError
+from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
 from ottla.model.wording import counted, duration
 from ottla.record.batch import HEADER_BYTES
@@ -30,6 +30,7 @@ SIZE_SETTING: Final = "max.message.bytes"
 _SETTINGS: Final = (
     SIZE_SETTING,
     *RETENTION_SETTINGS,
+    "message.timestamp.type",
     "message.timestamp.before.max.ms",
     "message.timestamp.after.max.ms",
 )
@@ -73,7 +74,6 @@ class InputTopic:
         self._keeps_timestamps = keeps_timestamps
         self._settings: dict[str, str] | None = None
         self._is_new = is_new
-        self._import: Import | None = None
         self.ignores_partitions = False
         """Whether the partitions in the lines are not used."""
 
@@ -114,16 +114,10 @@ class InputTopic:
         """Raise :exc:`InvalidConfigError` unless the topic keeps as many bytes as files have."""
         if total_bytes > SMALL_BYTES and not self._is_compressed:
             count = 1 if is_one_partition else self._partitions
-            await self._keep(partition_bytes=total_bytes // count)
-
-    async def _keep(self, *, oldest_ms: int | None = None, partition_bytes: int = 0) -> None:
-        if self._import is None:
-            self._import = Import(self._name, await self._ask_settings(), is_new=self._is_new)
-        if limits := self._import.exceeded_limits(
-            now_ms=time.time_ns() // 1_000_000, oldest_ms=oldest_ms, partition_bytes=partition_bytes
-        ):
-            async with Admin(self._connection.servers, **self._connection.options()) as admin:
-                await self._import.lift(admin, limits, say)
+            records = Import(self._name, await self._ask_settings(), is_new=self._is_new)
+            if records.exceeds_limit(total_bytes // count):
+                async with Admin(self._connection.servers, **self._connection.options()) as admin:
+                    await records.keep(admin, total_bytes // count, say)
 
     async def _check_timestamps(self, lines: LineRecords) -> None:
         oldest, newest = lines.oldest_ms, lines.newest_ms
@@ -145,10 +139,6 @@ class InputTopic:
                     f"{self._name!r} accepts {duration(int(settings[key]))}; correct the "
                     f"timestamp or its time zone, or raise {key}",
                 )
-        try:
-            await self._keep(oldest_ms=oldest.amount)
-        except InvalidConfigError as error:
-            raise BadLineError(oldest.line, f"cannot be sent: {error}") from None
 
     def _without(self, partition: int) -> str:
         have = counted(self._partitions, "partition")

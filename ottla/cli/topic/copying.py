@@ -8,7 +8,6 @@ transactional id are named after the target's id, so a later run fences an earli
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from typing import Final
@@ -141,7 +140,8 @@ class _Run:
         admin = self._admin
         ranges = await self._uncopied(admin)
         (source,) = await with_sizes(admin, [source])
-        await self._keep(size_bytes=_size_of(source, ranges))
+        partition_bytes = _size_of(source, ranges) // len(self._target.topic.partitions)
+        await self._import.keep(admin, partition_bytes, say)
         if self._target.settings.get("message.timestamp.type") == "LogAppendTime":
             say(f"note: topic {self._name} has LogAppendTime, so the copies get new timestamps")
         try:
@@ -181,15 +181,6 @@ class _Run:
         confirm_stakes(gaps, "Copy the remaining records?", yes=self._wanted.yes)
         return ranges
 
-    async def _keep(self, *, oldest_ms: int | None = None, size_bytes: int = 0) -> None:
-        """Raise unless the target keeps such records."""
-        limits = self._import.exceeded_limits(
-            now_ms=time.time_ns() // 1_000_000,
-            oldest_ms=oldest_ms,
-            partition_bytes=size_bytes // len(self._target.topic.partitions),
-        )
-        await self._import.lift(self._admin, limits, say)
-
     async def _copy(self, admin: Admin, ranges: Mapping[TopicPartition, range]) -> None:
         records: list[tuple[int, Record]] = []
         offsets: dict[TopicPartition, int] = {}
@@ -226,8 +217,6 @@ class _Run:
         self, records: Sequence[tuple[int, Record]], offsets: Mapping[TopicPartition, int]
     ) -> None:
         producer, count, size_bytes = self._producer, len(self._target.topic.partitions), 0
-        times_ms = (record.timestamp_ms for _, record in records if record.timestamp_ms >= 0)
-        await self._keep(oldest_ms=min(times_ms, default=None))
         async with producer.transaction():
             for number, (_, timestamp_ms, key, value, headers) in records:
                 size_bytes += len(key or b"") + len(value or b"")
