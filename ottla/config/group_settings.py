@@ -129,8 +129,9 @@ GROUP_ROWS: Final = (
         kind=Number(minimum=1, maximum=INT32_MAX, unit="minutes"),
         default="10080",
         deletes=Deletes(least_with=str(INT32_MAX)),
-        documentation="How long committed offsets are kept after a group becomes empty. For a "
-        "consumer that is not a group member, the time counts from the commit.",
+        documentation="How long committed offsets are kept at least after a group becomes empty, "
+        "or after the commit of a consumer that is not a member. They then stay for as long as "
+        "their records, unless the broker is short of memory for groups.",
     ),
     BrokerSetting(
         key="offsets.retention.check.interval.ms",

@@ -18,7 +18,7 @@ from ottla.config.deletion import Deletes
 from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED, INT32_MAX
 from ottla.config.values import Choice, Flag, Kind, Number
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_NAME_CHARACTERS_MAX
-from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED
 from ottla.model.replacing import replace
 
 LOCK_DURATION_MAX_MS: Final = 12 * 3_600_000
@@ -63,18 +63,33 @@ class _OffsetReset(Struct, frozen=True):
         return f"by_duration:{text.partition(':')[2].upper()}"
 
 
+_HELD_TOPICS_MAX: Final = 100
+"""Of one group. That many names of the largest length fit into a setting's value."""
+
+
 class _DeadLetterTopic(Struct, frozen=True):
     @property
     def takes(self) -> str:
         return f"a topic name that starts with {DEAD_LETTER_TOPIC_PREFIX!r}, or nothing"
 
     def canonical(self, text: str) -> str | None:
-        is_valid = (
-            text.startswith(DEAD_LETTER_TOPIC_PREFIX)
-            and len(text) <= TOPIC_NAME_CHARACTERS_MAX
-            and re.fullmatch(r"[a-zA-Z0-9._-]+", text) is not None
-        )
+        is_valid = text.startswith(DEAD_LETTER_TOPIC_PREFIX) and _is_topic_name(text)
         return text if is_valid or not text else None
+
+
+class _TopicNames(Struct, frozen=True):
+    @property
+    def takes(self) -> str:
+        return f"up to {_HELD_TOPICS_MAX} topic names, separated by commas"
+
+    def canonical(self, text: str) -> str | None:
+        names = dict.fromkeys(filter(None, map(str.strip, text.split(","))))
+        is_valid = len(names) <= _HELD_TOPICS_MAX and all(map(_is_topic_name, names))
+        return ",".join(names) if is_valid else None
+
+
+def _is_topic_name(text: str) -> bool:
+    return len(text) <= TOPIC_NAME_CHARACTERS_MAX and bool(re.fullmatch(r"[a-zA-Z0-9._-]+", text))
 
 
 def _row(
@@ -206,9 +221,17 @@ SHARE_GROUP_ONLY_ROWS: Final = (
         KEEP_UNFINISHED,
         Flag(),
         "false",
-        "If true, a record is kept until the group has finished it, regardless of retention.ms and "
-        "retention.bytes. This applies only to the topic that has the same name as the group. New "
-        "queues set it to true. Enabling it requires CREATE or ALTER_CONFIGS on that topic.",
+        "If true, the topic that has the group's name keeps a record until the group has finished "
+        "it, regardless of retention and compaction. New queues set it to true. Enabling it "
+        "requires CREATE or ALTER_CONFIGS on that topic.",
+    ),
+    _row(
+        HELD_TOPICS,
+        _TopicNames(),
+        "",
+        "Other topics that keep a record until the group has finished it, for as long as the group "
+        f"exists, unless you have set {KEEP_UNFINISHED} to false. Workers and subscribers add "
+        "their topics. Adding one requires CREATE or ALTER_CONFIGS on it.",
     ),
     _row(
         DEAD_LETTER_TOPIC,

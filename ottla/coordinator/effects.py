@@ -45,6 +45,8 @@ class Effects(Struct):
 
     records: list[GroupRecord] = field(default_factory=list)
     answers: list[Answer] = field(default_factory=list)
+    evicted_groups: list[str] = field(default_factory=list)
+    """The groups that have lost offsets whose records remain, for lack of memory; to be logged."""
 
     def answer(self, token: Token, value: object, *, after_commit: bool = True) -> None:
         """Let a request be answered."""

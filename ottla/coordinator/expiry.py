@@ -1,8 +1,8 @@
 """Decides when committed offsets expire, and finds those that have.
 
-An offset is kept for ``offsets.retention.minutes`` after its commit. For a group with members, that
+An offset is *unused* ``offsets.retention.minutes`` after its commit. For a group with members, that
 time starts only when the last one has left (KIP-211), so a group that has run for a year on an idle
-topic keeps its offsets. These offsets expire:
+topic keeps its offsets. These offsets are unused:
 
 * in an empty group: all, once it has been empty for that long, except those committed since;
 * in a group with members: old offsets of topics that they no longer subscribe to. For a classic
@@ -11,6 +11,11 @@ topic keeps its offsets. These offsets expire:
 
 An old client's commit may specify its retention. That counts from the commit, except for topics
 that members subscribe to.
+
+Kafka removes unused offsets. A group that then returns looks like a new one, and repeats or skips
+its records. So here they stay while they still *mark a place* in one of their topic's partitions
+(:mod:`ottla.coordinator.known_logs`). Only a broker that is getting crowded removes those too. It
+begins with the groups that have run at most once, as those of made-up group ids have.
 """
 
 from __future__ import annotations
@@ -22,9 +27,12 @@ from typing import Final
 
 from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
-from ottla.coordinator.group_table import CommittingGroup
-from ottla.coordinator.offsets import Expiry
+from ottla.coordinator.effects import Effects
+from ottla.coordinator.group_table import GROUPS_PER_SHARD_MAX, CommittingGroup, GroupTable
+from ottla.coordinator.memory import CoordinatorMemory
+from ottla.coordinator.offsets import CommittedOffsets, Expiry
 from ottla.coordinator.stored_time import StoredTime
+from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 
 EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
@@ -32,13 +40,68 @@ EXPIRED_OFFSETS_PER_TICK_MAX: Final = 10_000
 event loop.
 """
 
+CROWDED_FOR_ONE_RUN: Final = 0.4
+CROWDED_FOR_ALL: Final = 0.55
+"""The used shares of a broker's budget above which unused offsets expire although their records
+remain. Both are below the share at which ``ottla doctor`` warns."""
+
+_EPOCH_AFTER_ONE_RUN: Final = 2
+"""A member has joined, and has left."""
+
 _NEVER_MS: Final = -1
+
+
+class OffsetExpiry:
+    """Removes those unused offsets of a shard that may go."""
+
+    def __init__(
+        self, groups: GroupTable, offsets: CommittedOffsets, memory: CoordinatorMemory
+    ) -> None:
+        self._groups = groups
+        self._offsets = offsets
+        self._memory = memory
+        self._used_share: float | None = None
+
+    def forget_crowding(self) -> None:
+        """Measure the broker's memory again when it is needed, which adds up all shards."""
+        self._used_share = None
+
+    def expire(
+        self, group: CommittingGroup, expiry: Expiry, image: ClusterImage, effects: Effects
+    ) -> None:
+        """Remove them by topic, because a client may start a partition without one at its end."""
+        unused = self._offsets.unused(group.group_id, expiry)
+        needed = {
+            name.topic
+            for name, stored in unused
+            if stored.expire_timestamp_ms is None
+            and image.partition(name) is not None
+            and stored.topic_id in {None, topic_id := image.topics[name.topic].topic_id}
+            and self._memory.logs.marks_a_place(topic_id, name.partition, stored.offset)
+        }
+        if needed and self._is_crowded_for(group):
+            effects.evicted_groups.append(group.group_id)
+            needed.clear()
+            self.forget_crowding()
+        expired = [name for name, _ in unused if name.topic not in needed]
+        self._offsets.delete(group.group_id, expired, effects)
+
+    def _is_crowded_for(self, group: CommittingGroup) -> bool:
+        if self._used_share is None:
+            self._used_share = max(
+                self._memory.used_share,
+                len(self._groups) / GROUPS_PER_SHARD_MAX,
+                self._offsets.used_share,
+            )
+        epoch = group.generation_id if isinstance(group, ClassicGroup) else group.epoch
+        has_run_once = epoch <= _EPOCH_AFTER_ONE_RUN
+        return self._used_share > (CROWDED_FOR_ONE_RUN if has_run_once else CROWDED_FOR_ALL)
 
 
 def expiry_of(
     group: CommittingGroup, empty_since_ms: int, retention_ms: int, time: StoredTime, now_ms: int
 ) -> Expiry | None:
-    """Return which offsets of a group are too old; ``None`` for none."""
+    """Return which offsets of a group are unused; ``None`` for none."""
     expiry_ms, plausible_ms = time.expiry_ms(now_ms), partial(time.plausible_ms, now_ms=now_ms)
     until_ms = expiry_ms - retention_ms
     expiry = Expiry(until_ms, expiry_ms, group.is_subscribed_to, plausible_ms)

@@ -1,8 +1,9 @@
 """Bounds the state of all group and transaction coordinators of a broker together.
 
-Each shard has its own limits, but a broker can lead a hundred shards. Nothing can be evicted, so
-growth is rejected: first new groups and transactional ids, which leaves the rest of the budget to
-the applications that already run. A shard is always loaded whole, even beyond the budget.
+Each shard has its own limits, but a broker can lead a hundred shards. Only unused offsets can be
+evicted (:mod:`ottla.coordinator.expiry`), so growth is rejected: first new groups and transactional
+ids, which leaves the rest of the budget to the applications that already run. A shard is always
+loaded whole, even beyond the budget.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import sys
 from typing import Final, Protocol
 
+from ottla.coordinator.known_logs import KnownLogs
 from ottla.model.limits import MIB
 
 _NEWCOMERS_SHARE: Final = 2 / 3
@@ -31,6 +33,8 @@ class CoordinatorMemory:
         self._bytes_max = bytes_max
         self.shards: Final[set[SizedShard]] = set()
         """The shards that are coordinating."""
+        self.logs: Final = KnownLogs()
+        """Decides which unused offsets are worth their memory."""
 
     def free_bytes(self, *, for_newcomer: bool = False) -> int:
         """Return how much the state may grow; negative if it is too large."""

@@ -35,7 +35,12 @@ from ottla.config.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
-from ottla.coordinator.expiry import EXPIRED_OFFSETS_PER_TICK_MAX, ExpirySweep, expiry_of
+from ottla.coordinator.expiry import (
+    EXPIRED_OFFSETS_PER_TICK_MAX,
+    ExpirySweep,
+    OffsetExpiry,
+    expiry_of,
+)
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.group_topics import GroupTopics
 from ottla.coordinator.loading import ShardLoading
@@ -110,6 +115,7 @@ class GroupShard:
             settings, self._groups, self._offsets, self._new_partitions, self._topics
         )
         self._sweep = ExpirySweep(settings)
+        self._expiry = OffsetExpiry(self._groups, self._offsets, self._memory)
         self._waiting: dict[Token, str] = {}
         self._loading: ShardLoading | None = ShardLoading(self._groups, self._offsets)
         self._deleted_topics: dict[str, set[TopicId]] = {}
@@ -280,6 +286,7 @@ class GroupShard:
         if self._groups.time.is_correcting:
             self._correct_timestamps(effects)
             return self._settled(effects)
+        self._expiry.forget_crowding()
         for group_id in self._sweep.groups_due(now_ms, self._groups.group_ids, self._offsets.count):
             self._expire(group_id, now_ms, effects)
             self._topics.note(group_id, effects)
@@ -393,7 +400,7 @@ class GroupShard:
         retention_ms = max(self._settings.offsets_retention_ms, self._confirmed_retention_ms())
         expiry = expiry_of(group, since_ms, retention_ms, self._groups.time, now_ms)
         if expiry is not None:
-            self._offsets.expire(group_id, expiry, effects)
+            self._expiry.expire(group, expiry, self._image, effects)
         self._expire_losses(group_id, now_ms, effects)
         expected = isinstance(group, ClassicGroup) and group.members.pending
         if group.is_empty and not expected and not self._offsets.has_any(group_id):

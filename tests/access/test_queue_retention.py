@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.client import Admin, ConfigChange, ConfigResource, Worker
-from ottla.model.errors import GroupAuthorizationError, TopicAuthorizationError
-from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.errors import GroupAuthorizationError, InvalidConfigError, TopicAuthorizationError
+from ottla.model.queues import GROUP_DEFAULTS, HELD_TOPICS, KEEP_UNFINISHED
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, rule
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -31,3 +31,21 @@ async def test_worker_that_may_not_complete_its_queue_does_not_start(broker):
 
     with pytest.raises(GroupAuthorizationError, match="would skip and drop jobs"):
         await worker.start()
+
+
+async def test_worker_of_another_group_needs_that_right_or_an_administrator(broker):
+    group = "second-readers"
+    await broker.admin.alter_configs(
+        {ConfigResource.group(group): [ConfigChange(*each) for each in GROUP_DEFAULTS.items()]}
+    )
+    await broker.set_rules(rule("all group", group), rule("read topic"))
+    login = {"username": USER, "password": PASSWORD, "group_id": group}
+    address = str(broker.broker.grpc_address)
+    with pytest.raises(InvalidConfigError, match=f"add that topic to .* {HELD_TOPICS}"):
+        await Worker(TOPIC, len, bootstrap_servers=address, **login).start()
+
+    held = {ConfigResource.group(group): [ConfigChange(HELD_TOPICS, TOPIC)]}
+    await broker.admin.alter_configs(held)
+
+    async with Worker(TOPIC, len, bootstrap_servers=address, **login):
+        pass

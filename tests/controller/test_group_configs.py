@@ -13,7 +13,7 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.ids import MetadataOffset
-from ottla.model.queues import COPY_RECORD, KEEP_UNFINISHED, OFFSET_RESET
+from ottla.model.queues import COPY_RECORD, HELD_TOPICS, KEEP_UNFINISHED, OFFSET_RESET
 from tests.controller.metadata import Metadata
 
 SESSION, HEARTBEAT = "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"
@@ -138,3 +138,11 @@ def test_migration_protects_the_queues_that_have_made_no_choice(
     metadata.submit(EstablishCluster(cluster_id="ignored"))
 
     assert metadata.machine.image.group_configs[name].get(KEEP_UNFINISHED) == expected
+
+
+def test_topics_that_keep_the_jobs_of_a_group_are_added_one_by_one(metadata: Metadata) -> None:
+    for topic in ("web", "logs", "web"):
+        change = ConfigChange(HELD_TOPICS, topic, ConfigOperation.APPEND)
+        metadata.submit(AlterGroupConfigs(groups=(ConfigChanges(name="g", changes=(change,)),)))
+
+    assert metadata.machine.image.group_configs == {"g": {HELD_TOPICS: "web,logs"}}

@@ -30,6 +30,7 @@ async def test_rejected_job_is_a_dead_letter_although_no_queue_was_created(api, 
     assert [(each.value, each.cause) for each in letters] == [(b'"job"', "why")]
     configs = (await api.admin.describe_queue(name)).configs
     assert configs["share.retention.keep.unfinished"] == ("false" if other_group else "true")
+    assert configs["share.retention.topics"] == (topic.rpartition("/")[2] if other_group else "")
 
 
 @pytest.mark.parametrize(

@@ -122,7 +122,8 @@ async def test_worker_with_its_own_group_runs_waiting_jobs_and_keeps_failed_ones
 
     assert [each.value for each in await admin.dead_letters(name)] == [b"waiting"]
     assert await own_configs(admin, ConfigResource.group(name)) == GROUP_DEFAULTS | {
-        "errors.deadletterqueue.topic.name": f"dlq.{name}"
+        "errors.deadletterqueue.topic.name": f"dlq.{name}",
+        "share.retention.topics": ottla_topic,
     }
     assert name not in await admin.list_topics()
 

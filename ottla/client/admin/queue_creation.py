@@ -26,11 +26,18 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
 from ottla.client.rpc import call
 from ottla.grpc_common.mapping import value_of
-from ottla.model.administration import ConfigChange, ConfigEntry, ConfigResource, own_values
+from ottla.model.administration import (
+    ConfigChange,
+    ConfigEntry,
+    ConfigOperation,
+    ConfigResource,
+    own_values,
+)
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
     GroupIdNotFoundError,
+    InvalidConfigError,
     InvalidRequestError,
     InvalidTopicError,
     OttlaError,
@@ -41,7 +48,14 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.queues import COPY_RECORD as COPY_RECORD  # noqa: PLC0414
-from ottla.model.queues import DEAD_LETTER_DEFAULTS, GROUP_DEFAULTS, KEEP_UNFINISHED
+from ottla.model.queues import (
+    DEAD_LETTER_DEFAULTS,
+    GROUP_DEFAULTS,
+    HELD_TOPICS,
+    KEEP_UNFINISHED,
+    hold_denied,
+    lacks_hold,
+)
 from ottla.model.queues import DEAD_LETTER_PREFIX as DEAD_LETTER_PREFIX  # noqa: PLC0414
 from ottla.model.queues import DEAD_LETTER_TOPIC as DEAD_LETTER_TOPIC  # noqa: PLC0414
 from ottla.model.queues import QUEUE_MARKERS as QUEUE_MARKERS  # noqa: PLC0414
@@ -109,14 +123,26 @@ async def create_queue(admin: ShareGroupAdmin, wanted: NewTopic) -> bool:
     return changed
 
 
-async def create_queue_group(admin: ShareGroupAdmin, name: str) -> None:
+async def create_queue_group(admin: ShareGroupAdmin, name: str, topic: str) -> None:
     """Give a share group that reads another topic the settings and dead letters of a queue."""
     _check_name(name)
     settings = await own_configs(admin, ConfigResource.group(name))
     if is_new := not settings.keys() >= QUEUE_MARKERS:
         settings = await _checked_settings(admin, name, settings)
     await _complete_group(admin, name, settings, 0, is_new=is_new)
+    if lacks_hold(name, settings, topic):
+        await _hold(admin, name, topic)
     await _wait_for_brokers(session_of(admin), name)
+
+
+async def _hold(admin: ShareGroupAdmin, name: str, topic: str) -> None:
+    change = ConfigChange(HELD_TOPICS, topic, ConfigOperation.APPEND)
+    try:
+        await admin.alter_configs({ConfigResource.group(name): [change]})
+    except DENIED as error:
+        raise InvalidConfigError(hold_denied(name, topic, error)) from error
+    except InvalidConfigError as error:  # as while a cluster is upgraded
+        _log.warning("retention may delete the unfinished jobs of %s in %s: %s", name, topic, error)
 
 
 async def ensure_queue(

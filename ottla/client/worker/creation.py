@@ -70,7 +70,7 @@ class QueueCheck:
         name = self._group
         if name != self._topic:
             await admin.describe_topics([self._topic])  # a misspelt name creates nothing
-            await create_queue_group(admin, name)
+            await create_queue_group(admin, name, self._topic)
             return
         if not self._has_run:
             await _check_nothing_expired(admin, name)

@@ -140,6 +140,11 @@ class ConsumerGroup:
         return not self._members
 
     @property
+    def epoch(self) -> int:
+        """Rises with every change of the members or their subscriptions."""
+        return self._state.group_epoch
+
+    @property
     def is_unknown(self) -> bool:
         """The log has no valid record of it."""
         if self._replayed is not None:

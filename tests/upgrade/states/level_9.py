@@ -4,14 +4,19 @@ import asyncio
 
 from ottla.client import Admin, Consumer, NewTopic, Producer, TopicSelection
 from ottla.client.admin.external_copies import report_copy
+from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.external_copies import CopyKind, ExternalCopy
+from ottla.model.queues import HELD_TOPICS
 
+HOLDER = ConfigResource.group("holder")
 STOPPED = ExternalCopy(copy_id="l" * 16, kind=CopyKind.LOADER, name="stopped", topics=("by-field",))
 
 
 async def write(servers, kafka, brokers, round_):
     if not round_:
         await _erase_by_field(servers, brokers)
+        async with Admin(servers) as admin:
+            await admin.alter_configs({HOLDER: [ConfigChange(HELD_TOPICS, "held")]})
 
 
 async def _erase_by_field(servers, brokers):
@@ -30,6 +35,8 @@ async def _erase_by_field(servers, brokers):
 async def read(servers):
     async with Admin(servers) as admin:
         (status,) = await admin.describe_erasures(["seven"])
+        (held,) = (await admin.describe_configs([HOLDER], keys=[HELD_TOPICS]))[HOLDER]
+    assert held.value == "held"
     async with Consumer(
         "by-field", bootstrap_servers=servers, auto_offset_reset="earliest"
     ) as reader:

@@ -125,11 +125,13 @@ def commit(kafka: str, protocol: str) -> None:
 
 
 async def read_as_group(servers: str) -> None:
-    async with Consumer(
+    consumer = Consumer(
         GROUPED, bootstrap_servers=servers, group_id="grpc", auto_offset_reset="earliest"
-    ) as consumer:
-        record = await consumer.getone()
-        await consumer.commit({TopicPartition(GROUPED, record.partition): 23})
+    )
+    await consumer.start()
+    record = await consumer.getone()
+    await consumer.commit({TopicPartition(GROUPED, record.partition): 23})
+    await consumer.stop()
 
 
 async def produce_as(admin: Admin, producer_id: int, sequence: int) -> dict[str, object]:

@@ -26,6 +26,7 @@ from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.replicas.partitions.lag_meter import Lag, Position
 from ottla.config.resume_settings import resumes_at_log_start
+from ottla.coordinator.known_logs import KnownLogs
 from ottla.coordinator.losses import Gap, UpdateLosses
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset
 from ottla.model.errors import OttlaError
@@ -35,8 +36,12 @@ from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.model.replacing import replace
 from ottla.runtime.bounded_map import for_each
 from ottla.runtime.scheduler import paced
+from ottla.runtime.waiting import wait_for_event
 
 CHECK_INTERVAL_MS: Final = 1_000
+
+UNUSED_INTERVAL_MS: Final = 5_000
+"""Between two looks at what the expiry of offsets wants to know, while no group commits."""
 
 LEADER_TIMEOUT_MS: Final = 1_000
 """After this, the coordinator's own replica or the metadata tells where a log starts."""
@@ -79,6 +84,7 @@ class LossWatch:
         *,
         broker_id: BrokerId,
         configured: Mapping[str, str],
+        known_logs: KnownLogs | None = None,
         deletion_delay_ms: int = DELETION_DELAY_MS,
     ) -> None:
         """``configured`` are this broker's static settings."""
@@ -88,6 +94,7 @@ class LossWatch:
         self._broker_id = broker_id
         self._configured = configured
         self._deletion_delay_ms = deletion_delay_ms
+        self._known_logs = known_logs or KnownLogs()
         self._moves: list[Move] = []
         self._last_moves: list[Move] = []
         self._has_moves = asyncio.Event()
@@ -150,13 +157,27 @@ class LossWatch:
         return outcomes
 
     async def run(self) -> None:
-        """Check commits until cancelled."""
+        """Check commits, and look up the logs of unused offsets, until cancelled."""
         while True:
-            await self._has_moves.wait()
+            await wait_for_event(self._has_moves, UNUSED_INTERVAL_MS)
+            await self.look_up_unused()
             await asyncio.sleep(CHECK_INTERVAL_MS / 1000)
             await self.check()
             if not (self._moves or self._last_moves):
                 self._has_moves.clear()
+
+    async def look_up_unused(self) -> None:
+        """Answer the shards' questions; see :mod:`ottla.coordinator.known_logs`."""
+        known = self._known_logs
+        if known.wanted:
+            wanted = sorted(known.wanted)[:GROUP_LAG_SERIES_MAX]
+            known.wanted.difference_update(wanted)
+            found = await self._ask_leaders(Position(*each, _BEYOND_THE_END) for each in wanted)
+            topics = self._image().topic_names
+            known.offsets = {at: log for at, log in known.offsets.items() if at[0] in topics}
+            known.offsets |= {
+                at[:2]: lag.offsets for at, lag in found.items() if lag.offsets is not None
+            }
 
     async def check(self) -> None:
         """Check the commits since the last call, and those that have rested since then."""

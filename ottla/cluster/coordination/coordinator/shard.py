@@ -79,6 +79,7 @@ doubles.
 SHARD_LOADED = Event("groups.shard_loaded", Severity.DEBUG)
 SHARD_NOT_LOADED = Event("groups.shard_not_loaded", Severity.ERROR)
 SHARD_UNLOADED = Event("groups.shard_unloaded", Severity.WARNING)
+OFFSETS_EVICTED = Event("groups.offsets_evicted", Severity.WARNING)
 SHARD_LOG_SHORTENED = Event("groups.shard_log_rewritten")
 SHARD_LOG_NOT_SHORTENED = Event("groups.shard_log_not_rewritten", Severity.WARNING)
 
@@ -395,6 +396,8 @@ class HostedShard[Machine: ShardMachine]:
                 return
             if self._shortener is not None and self._shortener.is_due:
                 self._grown.set()
+        for group_id in effects.evicted_groups:
+            emit(OFFSETS_EVICTED, group=group_id)
         if effects.answers:
             self._answer(effects.answers)
         self._changed(machine, about)

@@ -1,11 +1,12 @@
-"""Keeps retention from deleting unfinished jobs, for ``share.retention.keep.unfinished``.
+"""Keeps retention and compaction from deleting the unfinished jobs of any queue.
 
 Only the leader knows a queue's progress. It lets retention advance to the start offset that the
 group's coordinator confirmed last. Followers delete only what their leader has deleted.
 
 Without proof that records are finished, they stay: while the state is not loaded, before the first
-member has joined, and after the group was deleted. A confirmed start offset remains valid while the
-coordinator is unavailable, so a disk that fills up still loses the finished records.
+member has joined, and after the group was deleted. Only a group that reads the topic of another
+name releases it by its deletion. A confirmed start offset remains valid while the coordinator is
+unavailable, so a disk that fills up still loses the finished records.
 
 Where space is short, finished jobs go before their time, unless something else asks for them: a
 limit of the topic's own, a brokers' default beyond the usual week, or another group that has not
@@ -22,11 +23,13 @@ from typing import Final
 from ottla.cluster.coordination.coordinator.unread import AskCoordinator, unread_in_cluster
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
+from ottla.cluster.coordination.delivery.tombstones import UnreadTombstones
+from ottla.cluster.replicas.partitions.compaction_holds import Hold, Hosted
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.config.share_settings import keeps_unfinished
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
-from ottla.model.queues import COPY_RECORD
+from ottla.model.queues import COPY_RECORD, QueueIndex
 from ottla.storage.log_config import LogConfig
 
 VERIFICATION_TIMEOUT_MS: Final = 1_000
@@ -42,6 +45,9 @@ class QueueRetention:
     def __init__(self, delivery: BrokerDeliveryService, ask: AskCoordinator) -> None:
         self._delivery = delivery
         self._ask = ask
+        self._tombstones = UnreadTombstones(ask)
+        self._queues = QueueIndex()
+        self.hold_compaction()
 
     async def refresh(self) -> None:
         """Verify the loaded state, because a reset makes finished records unfinished again."""
@@ -53,12 +59,30 @@ class QueueRetention:
 
     def first_needed(self) -> dict[TopicPartition, Offset]:
         return {
-            hosted.topic_partition: max(
-                hosted.start_offset,
-                Offset(0) if shared is None else shared.state.finished_before,
-            )
-            for hosted, shared in self._kept()
+            name: max(hosted.start_offset, unfinished)
+            for name, hosted in self._delivery.context.partitions.partitions.items()
+            if (unfinished := self._first_unfinished(hosted)) is not None
         }
+
+    async def find_unread_tombstones(self) -> None:
+        context = self._delivery.context
+        await self._tombstones.refresh(
+            context.partitions.partitions.values(),
+            context.metadata.image,
+            now_ms=context.clock.now_ms(),
+            expiry_ms=context.clock.expiry_ms(),
+        )
+
+    def hold_compaction(self) -> None:
+        context = self._delivery.context
+        holds: dict[Hosted, Hold] = {}
+        for name, hosted in context.partitions.partitions.items():
+            if hosted.settings.is_compacted:
+                needed_from = self._tombstones.needed_from(hosted, context.metadata.image)
+                if (unfinished := self._first_unfinished(hosted)) is not None:
+                    needed_from = min(needed_from, unfinished)
+                holds[hosted] = Hold(Offset(needed_from), bool(self._queues_of(name.topic)))
+        context.partitions.compaction_holds.known = holds
 
     async def unneeded_before(self, short: Sequence[Partition]) -> dict[TopicPartition, int]:
         queues = [hosted for hosted in short if self._finished_before(hosted) > hosted.start_offset]
@@ -92,9 +116,20 @@ class QueueRetention:
         )
         return 0 if is_kept else shared.state.finished_before
 
+    def _first_unfinished(self, hosted: Partition) -> Offset | None:
+        """Return the lowest start offset of the partition's queues; ``None`` without any."""
+        name, starts = hosted.topic_partition, []
+        for group in self._queues_of(name.topic):
+            if (shared := self._delivery.partition(group, name)) is None:
+                starts.append(Offset(0))
+            elif group == name.topic or not shared.state.has_no_group:
+                starts.append(shared.state.finished_before)
+        return min(starts, default=None)
+
     def _kept(self) -> Iterator[tuple[Partition, SharePartition | None]]:
-        context = self._delivery.context
-        group_configs = context.metadata.image.group_configs
-        for topic_partition, hosted in context.partitions.partitions.items():
-            if keeps_unfinished(group_configs.get(topic_partition.topic, {})):
-                yield hosted, self._delivery.partition(topic_partition.topic, topic_partition)
+        for name, hosted in self._delivery.context.partitions.partitions.items():
+            for group in self._queues_of(name.topic):
+                yield hosted, self._delivery.partition(group, name)
+
+    def _queues_of(self, topic: str) -> Sequence[str]:
+        return self._queues.of(topic, self._delivery.context.metadata.image.group_configs)

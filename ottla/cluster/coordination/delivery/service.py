@@ -2,8 +2,8 @@
 
 A group's state in a partition is loaded when a session or an operator first needs it, and dropped
 when it has been idle for a while. The state of a *queue*, which is a share group that has settings
-and the name of a topic, is always loaded. So a queue that nobody works on still has metrics, and
-its dead letters are written after a change of leader.
+and the name of a topic, is always loaded, also in other topics that keep its jobs. So a queue that
+nobody works on still has metrics, and its dead letters are written after a change of leader.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ from ottla.model.image import ClusterImage
 from ottla.model.jobs import MinuteCounts
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.multimap import MultiMap
+from ottla.model.queues import held_topics
 from ottla.model.shared_map import changed_keys
 from ottla.runtime.scheduler import paced
 from ottla.runtime.tasks import TaskSupervisor
@@ -324,10 +325,12 @@ class BrokerDeliveryService:
         """Yield the partitions of queues that this broker leads."""
         image, hosted = self.context.metadata.image, self.context.partitions.partitions
         for group_id, configs in image.group_configs.items():
-            topic = image.topics.get(group_id)
-            if topic is None or not any(key.startswith(("share.", "errors.")) for key in configs):
+            if not any(key.startswith(("share.", "errors.")) for key in configs):
                 continue
-            for number in range(len(topic.partitions)):
-                partition = hosted.get(TopicPartition(group_id, number))
-                if partition is not None and partition.is_leader:
-                    yield group_id, partition.topic_partition
+            for name in filter(
+                image.topics.__contains__, sorted({group_id, *held_topics(group_id, configs)})
+            ):
+                for number in range(len(image.topics[name].partitions)):
+                    partition = hosted.get(TopicPartition(name, number))
+                    if partition is not None and partition.is_leader:
+                        yield group_id, partition.topic_partition

@@ -96,6 +96,8 @@ class StoredState:
         self.is_current = False
         self.is_unstarted = False
         """Whether the coordinator is known to have no start offset."""
+        self.has_no_group = False
+        """Whether the coordinator did not know the group at the last read."""
         self.finished_before = Offset(0)
         """The start offset that the coordinator confirmed last; 0 while there is none."""
         self._state_epoch: int | None = None
@@ -262,6 +264,7 @@ class StoredState:
         """Take the result of :meth:`begin_read`."""
         if self._closed_by is not None:
             return
+        self.has_no_group = isinstance(result, GroupIdNotFoundError)
         if isinstance(result, GroupIdNotFoundError):
             self.is_unstarted = True
             self._report(result)

@@ -296,7 +296,7 @@ class Compactor:
         candidates = [
             _Candidate(
                 partition,
-                _compactable_end(partition),
+                self._unneeded_end(partition),
                 partition.removable_before,
                 0.0 if self._hosted.size_limits.is_short_of_space(partition) else dirty_ratio,
             )
@@ -321,6 +321,12 @@ class Compactor:
             cleanable_bytes=sum(found.progress.cleanable_bytes for _, found in assessed),
         )
         return max(planned, key=lambda each: each.plan.due.urgency, default=None)
+
+    def _unneeded_end(self, partition: Partition) -> Offset:
+        """Return how far a log may be compacted, which in a queue is up to its unfinished jobs."""
+        if self._hosted.compaction_holds.of(partition).is_queue:
+            return min(_compactable_end(partition), partition.released_offset)
+        return _compactable_end(partition)
 
     def _publish(self, assessed: Sequence[_Assessed]) -> None:
         progress = self._directory.compaction

@@ -114,6 +114,12 @@ class RetentionGuard(Protocol):
     def first_needed(self) -> Mapping[TopicPartition, Offset]:
         """Return where retention must stop, in the partitions that have such a limit."""
 
+    async def find_unread_tombstones(self) -> None:
+        """Find out how far groups have read the compacted topics. Takes a few seconds."""
+
+    def hold_compaction(self) -> None:
+        """Bring the :mod:`~ottla.cluster.replicas.partitions.compaction_holds` up to date."""
+
     async def unneeded_before(self, short: Sequence[Partition]) -> Mapping[TopicPartition, int]:
         """Return what leaders that are short of space may delete early. Takes a few seconds."""
 
@@ -229,6 +235,8 @@ class Maintenance:
 
     async def _retain_all(self) -> None:
         await self._retain(set(self._replicas.partitions), self._retention)
+        if self.retention_guard is not None:
+            await self.retention_guard.find_unread_tombstones()
 
     async def _retain_urgent(self) -> None:
         if names := {partition.topic_partition for partition in self.reclaimer.urgent}:
@@ -342,6 +350,8 @@ class Maintenance:
 
     async def _prepare_compaction(self) -> None:
         """Close and sync segments, as compaction requires; a quiet log does neither by itself."""
+        if self.retention_guard is not None:
+            self.retention_guard.hold_compaction()
         if self._directory.failure is not None:
             return
         wall_ms = self._clock.wall_ms()

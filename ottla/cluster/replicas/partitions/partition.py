@@ -31,6 +31,7 @@ from typing import ClassVar, Final, assert_never
 from msgspec import field
 
 from ottla.cluster.replicas.archive.reader import ArchiveReader
+from ottla.cluster.replicas.partitions.compaction_holds import CompactionHolds
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.replicas.partitions.follower import Election, Following, PartitionFetcher
 from ottla.cluster.replicas.partitions.full_followers import FullFollowers
@@ -102,6 +103,7 @@ class PartitionContext(SharedParts, frozen=True, kw_only=True):
     """Called when a read of a log found damage."""
     archive_reader: ArchiveReader | None = None
     full_followers: FullFollowers = field(default_factory=FullFollowers)
+    compaction_holds: CompactionHolds = field(default_factory=CompactionHolds)
     recent_appends: RecentAppends = field(default_factory=RecentAppends)
     partition_type: type[Partition] = field(default_factory=lambda: Partition)
 
@@ -300,9 +302,15 @@ class Partition:
     @property
     def removable_before(self) -> Offset:
         """Compaction may remove tombstones and markers below this offset; it can go back."""
-        role = self.leadership or self._following
-        replicated_offset = Offset(0) if role is None else role.replicated_offset
-        return self.removal_guard.removable_before(replicated_offset)
+        return self.removal_guard.removable_before(self.released_offset)
+
+    @property
+    def released_offset(self) -> Offset:
+        """Below this offset, neither a replica nor a reader needs tombstones, says the leader."""
+        if self.leadership is None:
+            return Offset(0) if self._following is None else self._following.replicated_offset
+        needed_from = self._context.compaction_holds.of(self).needed_from
+        return min(self.leadership.replicated_offset, needed_from)
 
     @property
     def served_high_watermark(self) -> Offset:

@@ -144,6 +144,7 @@ class ReplicaManager:
         self._logs = logs
         self._context = context
         self.full_followers: Final = context.full_followers
+        self.compaction_holds: Final = context.compaction_holds
         self._metadata = metadata
         self._instruments = instruments
         self._log_thread = log_thread

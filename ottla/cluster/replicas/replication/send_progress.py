@@ -284,7 +284,7 @@ class SendProgress:
         """Return the replicated offset if compaction needs it; other topics save the messages."""
         partition = self.partition
         if partition.settings.is_compacted and partition.is_leader:
-            return partition.leader.replicated_offset
+            return partition.released_offset
         return _ZERO
 
     def read(self, *, max_bytes: int, minimum_one: bool) -> Read | None:
@@ -367,7 +367,7 @@ class SendProgress:
         self.sent_high_watermark = leader.high_watermark
         self._sent_log_start = partition.log.log_start_offset
         self._sent_replicated_offset = (
-            leader.replicated_offset if partition.settings.is_compacted else _ZERO
+            partition.released_offset if partition.settings.is_compacted else _ZERO
         )
         sent = Sent(
             self.handle,

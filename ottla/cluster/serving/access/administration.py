@@ -55,7 +55,7 @@ from ottla.model.errors import OttlaError, Result, TopicAuthorizationError, Unkn
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, SMALL_CACHE_BYTES_MAX
-from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.runtime.cache import Cache, entry_bytes
@@ -233,14 +233,19 @@ class AuthorizedConfigsService:
 def _retention_refusal(
     authorizer: Authorizer, group: str, changes: Sequence[ConfigChange]
 ) -> OttlaError | None:
-    """A group that keeps unfinished records overrides the retention of the topic with its name."""
-    is_enabled = any(
-        change.key == KEEP_UNFINISHED and change.value.strip().lower() not in {"", "false"}
-        for change in changes
+    """A group that keeps unfinished records overrides the retention of their topics."""
+    topics: list[str] = []
+    for change in changes:
+        if change.key == KEEP_UNFINISHED and change.value.strip().lower() not in {"", "false"}:
+            topics.append(group)
+        elif change.key == HELD_TOPICS:
+            topics += filter(None, map(str.strip, change.value.split(",")))
+    refusals = (
+        authorizer.refusal_of_topic(Operation.ALTER_CONFIGS, topic)
+        for topic in topics
+        if not may_create(authorizer, topic)
     )
-    if not is_enabled or may_create(authorizer, group):
-        return None
-    return authorizer.refusal_of_topic(Operation.ALTER_CONFIGS, group)
+    return next(filter(None, refusals), None)
 
 
 def _resource_of(config: ConfigResource) -> Resource:

@@ -58,7 +58,6 @@ from ottla.cluster.serving.keys.records import RecordReader
 from ottla.cluster.serving.keys.requests import no_history
 from ottla.cluster.serving.keys.tail import KeyTail, TailLookup
 from ottla.cluster.serving.services.produce import BrokerProduceService
-from ottla.config.share_settings import keeps_unfinished
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OttlaError,
@@ -69,6 +68,7 @@ from ottla.model.errors import (
 )
 from ottla.model.keys import ABSENT
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.queues import QueueIndex
 from ottla.model.replacing import replace
 from ottla.record.batch import RecordBatch
 from ottla.record.records import Record
@@ -120,6 +120,7 @@ class LocalKeys:
     ) -> None:
         """``produce`` must accept publishers; ``readers`` are the threads for reads from disk."""
         self._partitions = partitions
+        self._queues = QueueIndex()
         self._indexes = indexes
         self._produce = produce
         self._check_results = check_results
@@ -469,7 +470,7 @@ class LocalKeys:
         del self._led[led.leader]
 
     def _is_queue(self, topic: str) -> bool:
-        return keeps_unfinished(self._partitions.image.group_configs.get(topic, {}))
+        return bool(self._queues.of(topic, self._partitions.image.group_configs))
 
     def _tail_records_max(self) -> int:
         limits = self._limits

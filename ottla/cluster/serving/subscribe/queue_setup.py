@@ -2,7 +2,7 @@
 
 The group gets the same settings and dead-letter topic as one that a worker creates, except that
 the subscription may choose the start and the isolation level. A group that has a setting for dead
-letters is left alone.
+letters keeps its settings. A queue holds back the retention of each topic that it subscribes to.
 
 A caller without the rights cannot subscribe, because its failed records would be dropped.
 """
@@ -17,22 +17,27 @@ from ottla.cluster.api.services import Services
 from ottla.cluster.api.subscribe import Start, SubscribeRequest
 from ottla.config.share_settings import allows_dead_letters
 from ottla.controller.requests import NewTopic
-from ottla.model.administration import ConfigChange, ConfigResource
+from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (
     InvalidConfigError,
     OttlaError,
     TopicAlreadyExistsError,
 )
 from ottla.model.image import TopicImage
+from ottla.model.metadata_levels import HELD_TOPICS_LEVEL
 from ottla.model.queues import (
     COPY_RECORD,
     DEAD_LETTER_DEFAULTS,
     DEAD_LETTER_PREFIX,
     DEAD_LETTER_TOPIC,
     GROUP_DEFAULTS,
+    HELD_TOPICS,
     ISOLATION_LEVEL,
     KEEP_UNFINISHED,
     OFFSET_RESET,
+    QUEUE_MARKERS,
+    hold_denied,
+    lacks_hold,
 )
 
 SETUP_TIMEOUT_MS: Final = 10_000
@@ -64,7 +69,28 @@ class QueueSetup:
                 ) from error
             finally:
                 CALLER.reset(token)
+        if self._lacks_hold(group, topic.name):
+            await self._hold(group, topic.name, caller)
         return self._metadata.image.metadata_offset
+
+    def _lacks_hold(self, group: str, topic: str) -> bool:
+        image = self._metadata.image
+        own = image.group_configs.get(group, {})
+        is_queue = own.keys() >= QUEUE_MARKERS
+        return (
+            is_queue and image.metadata_level >= HELD_TOPICS_LEVEL and lacks_hold(group, own, topic)
+        )
+
+    async def _hold(self, group: str, topic: str, caller: Caller) -> None:
+        change, token = ConfigChange(HELD_TOPICS, topic, ConfigOperation.APPEND), CALLER.set(caller)
+        try:
+            (error,) = await self.services.configs.alter_configs(
+                [(ConfigResource.group(group), [change])], validate_only=False
+            )
+        finally:
+            CALLER.reset(token)
+        if error is not None:
+            raise error if error.retriable else type(error)(hold_denied(group, topic, error))
 
     def _is_set_up(self, group: str) -> bool:
         own = self._metadata.image.group_configs.get(group, {})

@@ -14,6 +14,7 @@ from ottla.cluster.coordination.coordinator.loss_watch import LossWatch
 from ottla.cluster.replicas.partitions.lag_meter import Lag
 from ottla.config.group_settings import GroupSettings
 from ottla.config.resume_settings import RESUME_AT_LOG_START
+from ottla.coordinator.known_logs import KnownLogs
 from ottla.coordinator.requests import CommitOffsets, DeleteGroup, FetchOffsets, OffsetToCommit
 from ottla.coordinator.shard import GroupShard
 from ottla.model.ids import TopicPartition
@@ -36,12 +37,14 @@ class Group:
             True,
             True,
         )
+        self.known_logs = KnownLogs()
         self.watch = LossWatch(
             world.shards.of_group,
             lambda: world.image,
             self.measure,
             broker_id=ME,
             configured={},
+            known_logs=self.known_logs,
             deletion_delay_ms=0,
         )
 
@@ -220,3 +223,13 @@ async def test_setting_leaves_the_decision_to_the_consumer(group, of_all, of_gro
 
     assert (told.resume_offset, told.is_out_of_range) == ((60, False) if resumes else (None, True))
     assert (told.offset, await group.missed()) == (10, 50)
+
+
+async def test_expiry_of_offsets_learns_from_the_leader_where_a_log_starts(group):
+    topic_id = group.world.image.topics[WEB.topic].topic_id
+    group.expire(100)
+    assert group.known_logs.marks_a_place(topic_id, 0, 50)
+
+    await group.watch.look_up_unused()
+
+    assert not group.known_logs.marks_a_place(topic_id, 0, 50)
