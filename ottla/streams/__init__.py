@@ -11,8 +11,9 @@ Read its source in this order:
   those steps. ``frame.py`` puts them into streams, and ``set_aside.py`` takes the records that they
   leave out.
 * ``checkpoints.py`` and ``replay.py``: state that matches its offsets, and reprocessing.
-* ``lineage.py`` with ``texts.py``, ``traced_state.py`` and ``inputs.py``: which records state is
-  made of. ``erasing.py``, ``in_flight.py`` and ``erasure_reports.py`` apply erasures by that.
+* ``lineage.py`` with ``texts.py``, ``traced_state.py``, and ``inputs.py`` with ``fingerprints.py``:
+  which records state is made of. ``erasing.py``, ``in_flight.py`` and ``erasure_reports.py`` apply
+  erasures by that.
 * ``retrying_sink.py``: the base of the sinks. ``webhook.py`` is a short example.
 """
 

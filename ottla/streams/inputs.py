@@ -16,12 +16,12 @@ from typing import Any
 from confluent_kafka import Message
 from quixstreams import Application
 
-from ottla.erasing.decoding import plain_content
 from ottla.erasing.guessed_origins import guess_origins
-from ottla.erasing.origins import Origin, fingerprints_of, origins_in
+from ottla.erasing.origins import Origin, origins_in
 from ottla.erasing.selectors import ErasedOrigins
 from ottla.model.erasures import Erasure
 from ottla.schemas.codec.framing import frame_of
+from ottla.streams.fingerprints import fingerprints_in
 from ottla.streams.lineage import HEADERS, Lineage, Trace, set_trace
 
 type Headers = Sequence[tuple[str, Any]]
@@ -134,7 +134,7 @@ class Inputs:
             leader_epoch=message.leader_epoch(),
             timestamp_ms=message.timestamp()[1],
             key=key,
-            key_fingerprints=fingerprints_of(plain_content(key) or row.key),
-            value_fingerprints=fingerprints_of(plain_content(value) or row.value),
+            key_fingerprints=fingerprints_in(key, row.key),
+            value_fingerprints=fingerprints_in(value, row.value),
         )
-        return Lineage((origin, *origins_in(headers)))
+        return Lineage((origin, *origins_in(headers)) if headers else (origin,))

@@ -35,9 +35,9 @@ _PART_CHARACTERS_MIN: Final = 6
 """A shorter text of a record is too likely to be part of another text by chance."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Lineage:
-    """The origins of one entry or record."""
+    """The origins of one entry or record. It is never changed; a frozen one is slower to make."""
 
     origins: Origins = ()
     """It is erased as a whole with any of these."""
@@ -47,8 +47,7 @@ class Lineage:
     @classmethod
     def of(cls, headers: Sequence[tuple[str, Any]]) -> Lineage | None:
         """Return what :attr:`headers` has written; ``None`` if there are no such headers."""
-        origins = origins_in(headers)
-        table = next((content for name, content in headers if name == QUOTES_HEADER), None)
+        origins, table = origins_in(headers), dict(headers).get(QUOTES_HEADER)
         if table is None:
             return cls(tuple(origins)) if origins else None
         count, numbers = json.loads(table)
@@ -111,9 +110,9 @@ class Trace:
 
     def lineage_of(self, value: object) -> Lineage:
         """Return the lineage of a value that the record has become."""
-        quotes = {**self.lineage.quotes, **self._foreign_quotes()}
-        if not quotes:
+        if not (self.lineage.quotes or self._carried or self._recalled or self._unmerged):
             return self.lineage
+        quotes = {**self.lineage.quotes, **self._foreign_quotes()}
         present = quotes.keys() & texts_in(value)
         return Lineage(self.lineage.origins, {text: quotes[text] for text in present})
 
@@ -121,12 +120,16 @@ class Trace:
         """Return the origins of an entry that the record changes; ``None`` is a new entry."""
         if earlier is None:
             return self.lineage.origins
-        if earlier and earlier not in self._narrowed:
-            self._narrowed[earlier] = shared(earlier, self.lineage.origins)
-        return earlier and self._narrowed[earlier]
+        if not earlier:
+            return earlier
+        if (narrowed := self._narrowed.get(earlier)) is None:
+            narrowed = self._narrowed[earlier] = shared(earlier, self.lineage.origins)
+        return narrowed
 
     def quotes_after(self, earlier: Quotes, texts: set[str]) -> Quotes:
         """Return the quotes of an aggregate that the record has left with these texts."""
+        if not texts:
+            return {}
         quotes = dict(earlier)
         for text in earlier.keys() - texts:
             del quotes[text]
@@ -193,8 +196,21 @@ def tracing(find_lineage: Callable[[], Lineage]) -> Iterator[None]:
 
 def shared(earlier: Origins, later: Origins) -> Origins:
     """Return what remains of an entry's origins when another record contributes to it."""
+    if len(earlier) == len(later) == 1 and _is_part_of(earlier[0], later[0]):
+        return earlier
     narrowed = (each if each in later else _narrowed(each, later) for each in earlier)
     return tuple(each for each in narrowed if each is not None)
+
+
+def _is_part_of(origin: Origin, other: Origin) -> bool:
+    """What the records of an entry share soon stops changing, so this is the usual case."""
+    return (
+        origin.is_shared
+        and origin.topic == other.topic
+        and origin.key in {None, other.key}
+        and origin.key_fingerprints in other.key_fingerprints
+        and _among(origin.value_fingerprints, other.value_fingerprints) == origin.value_fingerprints
+    )
 
 
 def _narrowed(origin: Origin, later: Origins) -> Origin | None:

@@ -16,6 +16,7 @@ from quixstreams.dataframe.windows import Count, Earliest, First, Last, Latest, 
 GONE: Final = object()
 """What is left of a value that cannot do without an erased text."""
 
+_ARRAYS: Final = (list, tuple)
 _TALLIES: Final = (Count, Mean, Sum)
 _PICKERS: Final = (Earliest, First, Last, Latest)
 _NONE: Final[frozenset[str]] = frozenset()
@@ -53,7 +54,7 @@ def values_in(content: object, *, with_numbers: bool = False) -> set[str]:
             texts.add(value)
         elif isinstance(value, dict):
             pending += value.values()
-        elif isinstance(value, list | tuple):
+        elif isinstance(value, _ARRAYS):
             pending += value
         elif with_numbers and isinstance(value, int | float):
             texts.add(str(value))
@@ -73,7 +74,7 @@ def texts_in(content: object, picked: AbstractSet[str] = _NONE) -> set[str]:
             pending += value.values()
             for name in picked & value.keys():
                 texts |= values_in(value[name], with_numbers=True)
-        elif isinstance(value, list | tuple):
+        elif isinstance(value, _ARRAYS):
             pending += value
     return texts
 

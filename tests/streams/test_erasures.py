@@ -1,6 +1,8 @@
 """An erasure of input records reaches all that an application made of them, and nothing else."""
 
+import json
 import shutil
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -26,6 +28,7 @@ pytestmark = [
 ]
 quixstreams = pytest.importorskip("quixstreams")
 
+from confluent_kafka import Consumer  # noqa: E402
 from quixstreams.dataframe.windows import Collect, Count, First, Last  # noqa: E402
 from quixstreams.kafka import ConnectionConfig  # noqa: E402
 from quixstreams.state.rocksdb import RocksDBOptions  # noqa: E402
@@ -368,3 +371,37 @@ def test_a_kafka_address_and_the_rights_in_the_manual_are_enough(secured, tmp_pa
     run_beside(app, lambda: soon(lambda: any(it.is_done for it in admin.describe_erasures())))
     assert len(admin.describe_erasures()[0].confirmed_by) == 1
     assert not files_with(ANN, tmp_path / "brokers", tmp_path / "state")
+
+
+def test_a_count_of_erasures_from_another_cluster_is_not_trusted(site):
+    site.send("visits", visit(ANN), visit(BOB))
+    run(remembering(site), timeout=4)
+    (file,) = site.state.glob("*/1/erasures")
+    stored = json.loads(file.read_text()) | {"cluster_id": "restored-from", "erasures_applied": 9}
+    file.write_text(json.dumps(stored))
+    erasure_id = erase(site, ["visits"], keys=[ANN])
+    run(remembering(site), timeout=4)
+    soon(lambda: status(site, erasure_id).is_done)
+    assert not holders(site)
+
+
+def test_the_state_of_a_partition_that_another_instance_has_is_erased(site):
+    def keeping():
+        app = application(site)
+        app.dataframe(app.topic("visits")).tumbling_count_window(5).collect().final()
+        return app
+
+    site.send("visits", *[(str(n), {"email": ANN}, None) for n in range(8)])
+    run(keeping(), timeout=3)
+    app = keeping()
+    settings = {"bootstrap.servers": site.broker.kafka, "enable.auto.commit": False}
+    with closing(Consumer({**settings, "group.id": site.group})) as other:
+        other.subscribe(list(app._topic_manager.all_topics))
+
+        def steps():
+            soon(lambda: other.poll(0.1) is None and len(other.assignment()) == 2)
+            by_field = TopicSelection(topic="visits", path="email", values=(ANN,))
+            erase_and_wait(site, selections=[by_field])
+
+        run_beside(app, steps)
+    assert not holders(site)

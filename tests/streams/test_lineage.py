@@ -2,11 +2,13 @@
 
 import pytest
 
+from ottla.erasing.decoding import plain_content
 from ottla.erasing.origins import Origin, fingerprints_of
 
 pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")
 
+from ottla.streams.fingerprints import fingerprints_in  # noqa: E402
 from ottla.streams.lineage import Lineage, Trace, shared  # noqa: E402
 from ottla.streams.texts import GONE, Shape, texts_in, values_in, without  # noqa: E402
 
@@ -92,3 +94,21 @@ def test_collections_lose_their_erased_items_and_other_values_go_as_a_whole(valu
 def test_a_window_loses_a_picked_number_but_not_an_equal_count():
     shape = Shape(parts=frozenset({"n", "last"}), picked=frozenset({"last"}))
     assert without({"n": 7, "last": 7}, {"7"}, shape) == {"n": 7}
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b'{"a":1,"b":true,"c":1.0,"d":null,"":2,"e":"\\u00e4","f":123456789012345678901234567890}',
+        b'{"b":1,"a":true}',
+        b'{"a":{"b":[1,2]},"c":3}',
+        b'{"schema":null,"payload":{"a":1}}',
+        b'{"a":NaN,"b":1}',
+        b'{"a":"\\ud800","b":1e999}',
+        b'{"a":"\xff"}',
+        b' {"a":1}',
+        b"7",
+    ],
+)
+def test_an_application_computes_the_fingerprints_that_the_brokers_do(content):
+    assert fingerprints_in(content, content) == fingerprints_of(plain_content(content))
