@@ -222,7 +222,7 @@ streams: $(STREAMS)  ## ottla.streams, in an environment of its own
 setup-streams: $(STREAMS) ## make .venv-streams with Quix Streams
 
 smoke-streams: $(STREAMS) ## the quick tests of ottla.streams
-	@.venv-streams/bin/python -m pytest -q --no-skips -m 'not slow' $(patsubst %,tests/streams/test_%.py,generated join_keys connection digits windows)
+	@.venv-streams/bin/python -m pytest -q --no-skips -m 'not slow' $(patsubst %,tests/streams/test_%.py,generated join_keys lineage connection digits windows)
 
 .PHONY: django
 django: $(DJANGO)    ## ottla.django with Django 5.2 and django-tasks; `make slow` tests it with the latest Django
