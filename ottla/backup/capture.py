@@ -33,6 +33,7 @@ from ottla.backup.cut import ClusterCut, Counted, Cutter, LogId, Metadata
 from ottla.backup.erasures import put_erasures
 from ottla.backup.errors import BackupError, DamagedBackupError, DeniedWriteError
 from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
+from ottla.backup.log_erasures import LogErasures
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.reading import Patience
@@ -60,6 +61,9 @@ ROUNDS_MAX: Final = 10
 
 EXACT_ROUNDS: Final = 4
 """If each of these loses records, the next ones would probably do so too."""
+
+_UNRECORDED: Final = "erasures will not wait for this location"
+"""If no retry would help, a backup that erasures miss is better than none."""
 
 
 class Created(Struct, frozen=True):
@@ -109,6 +113,7 @@ class Capture:
         """Partitions whose copy in this round may lack records that the cut had."""
         self._with_gaps: set[TopicPartition] = set()
         """Partitions with offsets that have no record. They are counted like compacted ones."""
+        self._erasures = LogErasures()
         self._unconfirmed: dict[TopicPartition, str] = {}
         self._patience = Patience(self._leaders.session.settings.request_timeout_ms)
 
@@ -122,7 +127,6 @@ class Capture:
         ):
             previous = await files.run(partial(attempt.begin, metadata.image.cluster_id))
             warnings = await self._record_location(metadata.image, files)
-            await files.run(partial(put_erasures, attempt.store, metadata.image.erasures))
             for topic in previous.topics if previous and not full else ():
                 self._copies |= {(topic.topic_id, n): p for n, p in enumerate(topic.partitions)}
             established = previous.topics if previous else metadata.topics()
@@ -140,18 +144,18 @@ class Capture:
 
     async def _record_location(self, image: ClusterImage, files: BackupFiles) -> list[str]:
         """Make erasures wait for the location before it has any record; return warnings."""
+        put = partial(put_erasures, self._attempt.store, image.erasures)
         try:
             location = await files.run(partial(self._attempt.location, image.cluster_id))
+        except (DamagedBackupError, DeniedWriteError) as error:
+            await files.run(put)
+            return [f"{_UNRECORDED}: {error}"]
+        await files.run(put)
+        try:
             if image.metadata_level >= SELECTIONS:
                 await location.store_erasures(self._admin, image.cluster_id, files.run)
-        except (
-            DamagedBackupError,
-            DeniedWriteError,
-            InvalidRequestError,
-            PolicyViolationError,
-        ) as error:
-            # No retry would help, and a backup that erasures miss is better than none.
-            return [f"erasures will not wait for this location: {error}"]
+        except (InvalidRequestError, PolicyViolationError) as error:
+            return [f"{_UNRECORDED}: {error}"]
         return []
 
     def _warnings(self) -> Iterator[str]:
@@ -198,6 +202,10 @@ class Capture:
         self._changed, self._thinned, self._trimmed = set(), set(), set()
         self._deleted, log_of = set(cut.deleted), cut.metadata.log_of
         self._leaders.learn(cut.metadata.image)
+        self._erasures.learn(cut.metadata.image.erasures)
+        if cut.metadata.image.metadata_level >= SELECTIONS:
+            copied = {log: each.end_offset for log, each in self._copies.items()}
+            await self._erasures.ask_brokers(self._admin, copied)
         for partition, reason in cut.metadata.unavailable.items():
             copier = self._copier(self._wanted(cut, partition), files)
             self._copies[log_of(partition)] = await copier.carry_over(reason)
@@ -245,7 +253,7 @@ class Capture:
             previous=self._copies.get(cut.metadata.log_of(partition)),
             counted=cut.counts.get(partition),
             topic_id=cut.metadata.image.topics[partition.topic].topic_id,
-            erasures=cut.metadata.image.erasures,
+            erasures=self._erasures.of(cut.metadata.log_of(partition)),
             registry=cut.metadata.image.registry,
         )
 
@@ -258,7 +266,7 @@ class Capture:
             log in self._extendable
             and previous is not None
             and previous.leader_epoch == wanted.image.leader_epoch
-            and previous.erasures_applied == len(wanted.erasures)
+            and previous.erasures_applied == wanted.erasures.total
             and offsets.start <= previous.end_offset <= offsets.stop
         )
 
@@ -322,7 +330,9 @@ class Capture:
             if current is None:
                 self._lost.add(log[0])
                 self._deleted.add(partition.topic)
-            elif current.unclean_epoch != was.unclean_epoch:
+            elif current.unclean_epoch != was.unclean_epoch or (
+                current.leader_epoch != was.leader_epoch and self._erasures.distrust(log)
+            ):
                 self._copies.pop(log, None)
                 self._changed.add(partition)
 

@@ -41,6 +41,7 @@ from ottla.backup.chunks import BackupFiles
 from ottla.backup.cut import Counted
 from ottla.backup.errors import BackupError, DamagedBackupError
 from ottla.backup.leaders import Leaders
+from ottla.backup.log_erasures import OfLog
 from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Gap, PartitionBackup
 from ottla.backup.reading import LogReader, Patience, UnreadableError
@@ -71,8 +72,7 @@ class Wanted(Struct, frozen=True, kw_only=True):
     previous: PartitionBackup | None
     counted: Counted | None
     topic_id: TopicId
-    erasures: Sequence[Erasure]
-    """All of the cluster's."""
+    erasures: OfLog
     registry: Registry
 
 
@@ -157,17 +157,11 @@ class PartitionCopier:
             last_batch=self._last_batch,
             gaps=tuple(self._gaps),
             leader_epoch=self._wanted.image.leader_epoch,
-            erasures_applied=len(self._wanted.erasures),
+            erasures_applied=self._wanted.erasures.total,
         )
 
-    def _eraser(self, *, from_offset: int, first: int = 0) -> Eraser:
-        """Return the filter of the erasures from number ``first`` on that pass an offset."""
+    def _eraser(self, erasures: Sequence[Erasure]) -> Eraser:
         log = self._wanted.topic_id, self._wanted.partition.partition
-        erasures = (
-            each
-            for each in self._wanted.erasures[first:]
-            if any(reach.end_offset > from_offset for _, reach in each.reaches(*log))
-        )
         return Eraser(erasures, *log, ContentDecoder(self._wanted.registry))
 
     # --- Reusing ---
@@ -176,7 +170,7 @@ class PartitionCopier:
         """Return the chunks that exist, without the records that were erased since."""
         has = self._files.attempt.has
         chunks = [c for c in previous.chunks if c.end_offset > start_offset and has(c.file)]
-        if not (eraser := self._eraser(from_offset=0, first=previous.erasures_applied)):
+        if not (eraser := self._eraser(self._wanted.erasures.since(previous.erasures_applied))):
             return chunks
         erased = [await self._files.run(partial(self._erased, eraser, each)) for each in chunks]
         return list(filter(None, erased))
@@ -264,7 +258,7 @@ class PartitionCopier:
 
     async def _copy_some(self, offsets: range) -> int:
         """Copy up to the first unreadable records, and pass them; return the offset after that."""
-        eraser = self._eraser(from_offset=offsets.start)
+        eraser = self._eraser(self._wanted.erasures.for_fetching(offsets.start))
         writer = ChunkWriter(self._files, offsets, new_from=self._new_from, eraser=eraser)
         offset, reason = await self._fetch_into(writer, offsets)
         self._chunks += writer.chunks

@@ -179,6 +179,7 @@ class Cutter:
         self._leaders = leaders
         self._session = leaders.session
         self._metadata_offset = 0
+        self._image: ClusterImage | None = None
         """The latest that any broker has reported."""
         self._unavailable: dict[TopicPartition, str] = {}
         self._uncountable: set[TopicPartition] = set()
@@ -194,7 +195,7 @@ class Cutter:
             min_metadata_offset=self._metadata_offset, max_metadata_level=LATEST_LEVEL
         )
         response = await self._session.call_any(lambda b: b.backups.ExportMetadata, request)
-        image = decode_metadata(response.snapshot).image
+        image = self._image = decode_metadata(response.snapshot, self._image).image
         self._metadata_offset = image.metadata_offset
         unavailable = {p: why for p, why in self._unavailable.items() if image.partition(p)}
         return Metadata(response.snapshot, image, frozenset(response.compacted_topics), unavailable)

@@ -32,7 +32,7 @@ from ottla.backup.lease import Holder
 from ottla.backup.store import FORMAT_FILE, BackupStore
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.external_copies import new_copy_id, report_copy
-from ottla.model.erasures import Erasure
+from ottla.model.erasures import ERASURES_MAX, Erasure
 from ottla.model.external_copies import CopyKind, ExternalCopy, PendingErasures
 from ottla.model.metadata_levels import SELECTIONS
 from ottla.model.replacing import replace
@@ -133,9 +133,9 @@ class Location:
         return (await self.report(admin, cluster_id, count, first=0)).erasures
 
     async def report(
-        self, admin: Admin, cluster_id: str, count: int, *, first: int | None = None
+        self, admin: Admin, cluster_id: str, count: int, *, first: int = ERASURES_MAX
     ) -> PendingErasures:
-        """Tell a cluster how many of its erasures the location has, and return the later ones."""
+        """Report how many erasures it has; return the cluster's count, and those from ``first``."""
         copy = ExternalCopy(
             copy_id=self.identity.copy_id,
             kind=CopyKind.BACKUPS,

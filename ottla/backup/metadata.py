@@ -52,6 +52,7 @@ from ottla.model.registry import NUMBER_MAX, Registry
 from ottla.model.replacing import replace
 from ottla.storage.chunks.chunk import StoredFile
 from ottla.storage.uuid_text import uuid_to_text
+from ottla.v1.metadata_record_pb2 import MetadataSnapshot
 
 PRODUCER_IDS_SKIPPED: Final = 10**9
 """The source may have issued more producer ids after the backup, to producers that still run."""
@@ -69,9 +70,27 @@ class Layout(Struct, frozen=True):
     voters: frozenset[BrokerId]
 
 
-def decode_metadata(snapshot: bytes) -> MetadataState:
-    """Read a snapshot; raises ``UnsupportedVersionError`` for the state of a newer version."""
-    return decode_snapshot(snapshot, empty=MetadataState(image=ClusterImage(cluster_id=""))).state
+def decode_metadata(snapshot: bytes, earlier: ClusterImage | None = None) -> MetadataState:
+    """Read a snapshot; raises ``UnsupportedVersionError`` for the state of a newer version.
+
+    The erasures of an ``earlier`` image of the same cluster are not decoded again.
+    """
+    known = earlier.erasures if earlier else ()
+    content = _without_erasures(snapshot, len(known)) if known else snapshot
+    empty = MetadataState(image=ClusterImage(cluster_id="", erasures=known))
+    state = decode_snapshot(content, empty=empty).state
+    is_same = earlier is None or earlier.cluster_id == state.image.cluster_id
+    return state if is_same else decode_metadata(snapshot)
+
+
+def _without_erasures(content: bytes, count: int) -> bytes:
+    """A snapshot has its erasures one after another, oldest first."""
+    snapshot = MetadataSnapshot.FromString(content)
+    kinds = (each.WhichOneof("kind") for each in snapshot.records)
+    if (first := next((n for n, it in enumerate(kinds) if it == "erasure_recorded"), None)) is None:
+        return content
+    del snapshot.records[first : first + count]
+    return snapshot.SerializeToString()
 
 
 def upgraded_for_erasures(state: MetadataState, erasures: Iterable[Erasure]) -> MetadataState:

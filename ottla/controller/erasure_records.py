@@ -96,10 +96,13 @@ def copy_in(record: pb.CopyReported) -> ExternalCopy:
 
 def _partition_of(reach: PartitionReach) -> pb.ErasureRecorded.Partition:
     """An erasure of 0.8.0 gets no new field, because brokers of that version may read it."""
-    partition = pb.ErasureRecorded.Partition(**asdict(reach))
-    if reach.unclean_epoch < 0:
-        partition.ClearField("unclean_epoch")
-    return partition
+    return pb.ErasureRecorded.Partition(
+        partition=reach.partition,
+        leader_epoch=reach.leader_epoch,
+        start_offset=reach.start_offset,
+        end_offset=reach.end_offset,
+        unclean_epoch=None if reach.unclean_epoch < 0 else reach.unclean_epoch,
+    )
 
 
 def _selection_in(selection: pb.ErasureRecorded.Selection) -> Selection:

@@ -56,6 +56,8 @@ class Scripted:
         """Fields that replace those of a response to SettleTransactions."""
         self.unreadable, self.hangs = {}, False
         """Offsets by partition, and whether they are still downloading instead of failing."""
+        self.holders = ()
+        """Of every erasure."""
         self.hidden = set()
         """Topics whose offsets the user may not see."""
         self.bucket = SimulatedStore()
@@ -178,8 +180,9 @@ class Scripted:
 
     def ReportCopy(self, request):  # noqa: N802
         self._called("report", request)
-        assert not self.image.erasures
-        return erasures_pb2.ReportCopyResponse(cluster_id=self.image.cluster_id)
+        count = len(self.image.erasures)
+        assert request.first >= count
+        return erasures_pb2.ReportCopyResponse(cluster_id=self.image.cluster_id, end=count)
 
     def SettleTransactions(self, request):  # noqa: N802
         self._called("settle", request)
@@ -241,6 +244,10 @@ class Scripted:
         self.logs_by_partition[request.topic, request.partition] += split_batches(request.batches)
 
     # --- The admin client ---
+
+    async def describe_erasures(self, ids):
+        self._called("status", ids)
+        return [SimpleNamespace(erasure_id=each, holders=self.holders) for each in ids]
 
     async def describe_cluster(self):
         return SimpleNamespace(metadata_level=self.image.metadata_level)

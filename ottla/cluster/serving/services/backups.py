@@ -105,6 +105,8 @@ class BrokerBackupsService:
         self._commits = commits
         self._workers = workers
         self._clock = clock
+        self._last_export: tuple[tuple[int, int], ExportedMetadata] | None = None
+        """Each backup asks several times, and the metadata has rarely changed in between."""
 
     async def settle_transactions(self, hold_ms: int | None) -> Settled:
         self._access.check(Operation.ALTER, CLUSTER)
@@ -138,8 +140,12 @@ class BrokerBackupsService:
             timeout_ms=BACKUP_WAIT_MAX_MS,
             what=f"offset {min_metadata_offset} of the metadata log",
         )
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._workers, self._exported, self._state(), level_max)
+        loop, state = asyncio.get_running_loop(), self._state()
+        version = state.image.metadata_offset, level_max
+        if self._last_export is None or self._last_export[0] != version:
+            exported = await loop.run_in_executor(self._workers, self._exported, state, level_max)
+            self._last_export = version, exported
+        return self._last_export[1]
 
     def _exported(self, state: MetadataState, level_max: int) -> ExportedMetadata:
         image = state.image
