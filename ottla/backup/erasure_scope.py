@@ -157,9 +157,11 @@ class ErasureScope:
     ) -> Iterator[_Part]:
         erasure = known.erasure
         count = 1 + max((each.partition for each in reach.partitions), default=0)
-        named = sources.including(Source(self._cluster_id * known.is_own, reach.topic_id), count)
+        named = sources.including(
+            Source(self._cluster_id * known.is_own, reach.topic_id, reach.name), count
+        )
         stored = self._lineages[topic.name].including(
-            Source(self._cluster_id, topic.topic_id), len(topic.partitions)
+            Source(self._cluster_id, topic.topic_id, topic.name), len(topic.partitions)
         )
         shared = named.shared_ends(stored)
         is_namesake = topic.name == reach.name or (

@@ -23,7 +23,8 @@ from ottla.client.admin.raw_fetch import fetch_raw
 from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
 from ottla.client.backoff import Retries
 from ottla.client.offset_lookup import LATEST
-from ottla.config.topic_settings import KEY_HASH, RESTORE_INCOMPLETE, has_key_index
+from ottla.config.lineage import Lineage, Source, interim_name
+from ottla.config.topic_settings import KEY_HASH, RESTORE_INCOMPLETE, RESTORE_SOURCE, has_key_index
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.contract import CRC32, MURMUR2
 from ottla.model.errors import (
@@ -44,9 +45,6 @@ from ottla.storage.chunks.batches import contiguous
 from ottla.v1.backups_pb2 import RestoreBatchesRequest
 from ottla.v1.log_pb2 import FetchPartition
 
-INTERIM_PREFIX: Final = "restore-"
-"""An interim topic does not begin with its topic's name, which patterns of consumers may match."""
-
 SETTLE_WAIT_MS: Final = 90_000
 """For open transactions, which by default time out after a minute."""
 
@@ -59,15 +57,10 @@ _POLL_MS: Final = 100
 _KEEPS_ALL: Final = {"cleanup.policy": "delete", "retention.bytes": "-1", "retention.ms": "-1"}
 
 
-def interim_name(recreated_id: str) -> str:
-    """Return the name of the interim topic for the records of a recreated one."""
-    return INTERIM_PREFIX + recreated_id
-
-
 async def keep(admin: Admin, paused: TopicDescription) -> None:
     """Copy to the interim topic every record that a paused topic may have acknowledged."""
     leaders, copy = Leaders(admin), await _open(admin, paused)
-    appender = Appender(admin, copy)
+    appender, ends = Appender(admin, copy), []
     for number in range(len(paused.partitions)):
         partition = TopicPartition(paused.name, number)
         await _settle(leaders, paused, partition)
@@ -78,7 +71,11 @@ async def keep(admin: Admin, paused: TopicDescription) -> None:
             for run in runs(contiguous(map(without_producer, batches), range(copied, end_offset))):
                 await appender.append(number, run)
             copied = end_offset
-    await complete(admin, copy)
+        ends.append(offsets.stop)
+    cluster = await admin.describe_cluster()
+    lineage = Lineage({Source(cluster.cluster_id, paused.topic_id, paused.name): ends})
+    has_level = cluster.metadata_level >= RESTORE_SOURCE.metadata_level
+    await complete(admin, copy, {RESTORE_SOURCE.key: lineage.text()} if has_level else {})
 
 
 async def _open(admin: Admin, paused: TopicDescription) -> CreatedTopic:

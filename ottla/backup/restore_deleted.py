@@ -41,6 +41,7 @@ from ottla.client.admin.queue_creation import own_configs
 from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
 from ottla.config.automatic_settings import chosen_settings
+from ottla.config.lineage import interim_name
 from ottla.config.topic_settings import RESTORE_REPLACES, is_being_restored, replaced_ids
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import OttlaError, TopicAlreadyExistsError
@@ -79,7 +80,7 @@ async def restore_deleted(
     created, recreated_id = await _take_name(admin, selection, on_pause)
     kept, ends = await write_records(admin, selection, created, advance=advance)
     appended = left_out = 0
-    remaining = None if recreated_id == _NOT_RECREATED else interim.interim_name(recreated_id)
+    remaining = None if recreated_id == _NOT_RECREATED else interim_name(recreated_id)
     if remaining is not None:
         (copy,) = await admin.describe_topics([remaining])
         appended, left_out = await interim.append(admin, copy, created, ends, placement)
@@ -154,7 +155,7 @@ async def _check_is_accidental(
     """Raise :exc:`BackupError` if anything distinguishes a topic from an auto-created one."""
     leaders, count = Leaders(admin), len(found.partitions)
     differences = [f"has its own setting {key}" for key in chosen_settings(configs)]
-    probe = NewTopic(interim.interim_name(str(selection.topics[0].topic_id)))
+    probe = NewTopic(interim_name(str(selection.topics[0].topic_id)))
     (default,) = await admin.create_topics([probe], validate_only=True)
     if count != default.partitions:
         differences.append(

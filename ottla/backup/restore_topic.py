@@ -203,7 +203,7 @@ async def source_settings(
     if (await admin.describe_cluster()).metadata_level < RESTORE_SOURCE.metadata_level:
         return {}
     (topic,) = selection.topics
-    source = Source(selection.manifest.cluster_id, topic.topic_id)
+    source = Source(selection.manifest.cluster_id, topic.topic_id, topic.name)
     return {RESTORE_SOURCE.key: selection.lineage_of(topic).of_restored(source, ends).text()}
 
 

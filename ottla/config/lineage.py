@@ -4,8 +4,8 @@ A restore keeps offsets. So up to the offsets where the restore ended, the new t
 records as its *source*, and as every source of that one. An erasure keeps the setting of its topic,
 which tells a later restore what the erased offsets mean in a backup of another topic.
 
-The value has one word for each source, oldest first: ``CLUSTER/TOPIC_ID:END,END``, with an end
-offset for each partition. The word ``unknown`` stands for earlier sources that were not recorded.
+The value has one word for each source, oldest first: ``CLUSTER/TOPIC_ID/NAME:END,END``, with an
+end offset for each partition. The word ``unknown`` stands for sources that were not recorded.
 """
 
 from __future__ import annotations
@@ -22,7 +22,15 @@ from ottla.config.topic_settings import INT64_MAX, RESTORE_SOURCE
 SOURCES_MAX: Final = 8
 """Each erasure of the topic stores them all."""
 
+INTERIM_PREFIX: Final = "restore-"
+"""An interim topic does not begin with its topic's name, which patterns of consumers may match."""
+
 _UNKNOWN: Final = "unknown"
+
+
+def interim_name(recreated_id: str) -> str:
+    """Return the topic in which a restore keeps the records of a recreated one that it replaces."""
+    return INTERIM_PREFIX + recreated_id
 
 
 class Source(NamedTuple):
@@ -30,6 +38,7 @@ class Source(NamedTuple):
 
     cluster_id: str
     topic_id: UUID
+    name: str
 
 
 class Lineage(Struct, frozen=True):
@@ -45,9 +54,9 @@ class Lineage(Struct, frozen=True):
         ends, is_complete = {}, True
         for word in text.split():
             source, _, offsets = word.rpartition(":")
-            cluster_id, _, topic_id = source.rpartition("/")
             try:
-                ends[Source(cluster_id, UUID(topic_id))] = tuple(map(int, offsets.split(",")))
+                cluster_id, topic_id, name = source.split("/")
+                ends[Source(cluster_id, UUID(topic_id), name)] = tuple(map(int, offsets.split(",")))
             except ValueError:
                 is_complete = False
         return cls(ends, is_complete)
@@ -55,7 +64,7 @@ class Lineage(Struct, frozen=True):
     def text(self) -> str:
         """Return the setting, without the oldest sources if there are too many."""
         words = [
-            f"{source.cluster_id}/{source.topic_id}:{','.join(map(str, ends))}"
+            f"{'/'.join(map(str, source))}:{','.join(map(str, ends))}"
             for source, ends in self.ends.items()
         ]
         kept = words[-SOURCES_MAX:]
@@ -78,6 +87,11 @@ class Lineage(Struct, frozen=True):
     def topic_ids(self) -> set[UUID]:
         """The ids of the sources."""
         return {each.topic_id for each in self.ends}
+
+    @property
+    def names(self) -> set[str]:
+        """The names of the sources."""
+        return {each.name for each in self.ends}
 
     def shared_ends(self, other: Lineage) -> list[int]:
         """Return the offsets below which both have the same records; none without a relation."""

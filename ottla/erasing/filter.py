@@ -8,13 +8,14 @@ An erased record is replaced by a tombstone where an older value of its key woul
 current: in ``__scheduled_records``, and in a compacted topic unless all records of a key up to some
 offset are erased.
 
-Only a batch that may have a match is decoded. Keys are ruled out by their hints, and once the
+Only a record that may match is decoded. Keys are ruled out by their hints, and once the
 filter has met all selected keys, a search for their bytes replaces the scan of keys.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from itertools import accumulate, compress, pairwise, repeat
+from itertools import accumulate, compress, count, pairwise, repeat
 from operator import and_
 from typing import Final
 from zlib import crc32
@@ -23,7 +24,7 @@ from ottla.erasing.digests import HINT_MASK, digest_of, hint_of
 from ottla.erasing.guessed_origins import guess_origins
 from ottla.erasing.job_errors import batch_without_errors
 from ottla.erasing.origins import Decode, Origin, fingerprints_of, origins_in
-from ottla.erasing.rules import rules_of
+from ottla.erasing.rules import Rule, rules_of
 from ottla.erasing.selectors import SelectorIndex
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, ReachKind
@@ -33,7 +34,7 @@ from ottla.model.replacing import replace
 from ottla.record.batch import BatchHeader, RecordBatch, iterate_batches
 from ottla.record.compression import Buffer
 from ottla.record.keys import KEY_BYTES_MAX, record_ends, scan_keys
-from ottla.record.records import Record, iterate_records, record_bytes
+from ottla.record.records import Record, iterate_records, record_bytes, record_in
 from ottla.record.rewriting import with_records, without_records
 from ottla.record.scheduled_records import Payload, payload_of
 from ottla.record.varint import encode, read_varint, read_varlong
@@ -71,8 +72,13 @@ class Eraser:
             for kind in {rule.topic.kind for rule in self._rules}
         }
         key_rules = [rule for rule in self._rules if rule.compares_keys]
-        self._other_rules = [rule for rule in self._rules if not rule.compares_keys]
-        self._by_hint = SelectorIndex((rule.selector, rule) for rule in key_rules).by_key_hint
+        others = [rule for rule in self._rules if not rule.compares_keys]
+        self._ranges = [rule for rule in others if not rule.selector.digests]
+        self._alike: defaultdict[object, list[Rule]] = defaultdict(list)
+        """The other rules, newest first, grouped by what they look for in a batch."""
+        for rule in reversed(others):
+            self._alike[rule.looks_for].append(rule)
+        self._by_hint = self._by_kind[ReachKind.NAMED].by_key_hint if key_rules else {}
         self._unmet = {digest for rule in key_rules for digest in rule.selector.digests}
         self._searches = len(self._unmet) <= _SEARCHED_KEYS_MAX
         self._met: set[bytes] = set()
@@ -97,7 +103,7 @@ class Eraser:
             return batch
         if ReachKind.JOB_ERRORS in self._by_kind:
             return batch_without_errors(batch)
-        if any(rule.takes_all(header) and rule.covers(header) for rule in self._other_rules):
+        if any(rule.takes_all(header) and rule.covers(header) for rule in self._ranges):
             return without_records(batch)
         erased = self._erased(batch)
         if not erased:
@@ -127,11 +133,13 @@ class Eraser:
     def _erased(self, batch: RecordBatch) -> dict[int, tuple[Record, bool]]:
         """Return the erased records by their numbers, and whether each leaves a tombstone."""
         erased: dict[int, tuple[Record, bool]] = {}
+        candidates = None
         with suppress(*_UNREADABLE):
-            if not self._must_decode(batch):
-                return erased
+            candidates = self._candidates(batch)
         with suppress(*_UNREADABLE):
-            for number, record in enumerate(iterate_records(batch)):
+            for number, record in (
+                enumerate(iterate_records(batch)) if candidates is None else candidates
+            ):
                 if tombstones := list(self._tombstones(batch.header, record)):
                     self._meet(record.key)
                     is_tombstone = record.value is None and not record.headers
@@ -174,17 +182,24 @@ class Eraser:
             )
         return [origin, *stated]
 
-    def _must_decode(self, batch: RecordBatch) -> bool:
+    def _candidates(self, batch: RecordBatch) -> list[tuple[int, Record]] | None:
+        """Return the records that may match, with their numbers; ``None`` if any may."""
         header, records = batch.header, record_bytes(batch)
-        others = (rule for rule in self._other_rules if rule.covers(header))
-        if any(rule.may_select(header, records) for rule in others):
-            return True
-        if not self._unmet:
-            return any(key in records for key in self._met)
+        for rules in self._alike.values():
+            is_covered = any(rule.covers(header) for rule in rules)
+            if is_covered and rules[0].may_select(header, records):
+                return None
+        if not (self._unmet or any(key in records for key in self._met)):
+            return []
         scan = scan_keys(records, header.record_count, last_offset_delta=header.last_offset_delta)
-        keys = [key for key in scan.keys if key is not None]
+        keys = [key or b"" for key in scan.keys]
         hints = map(and_, map(crc32, keys), repeat(HINT_MASK))
-        return any(map(self._is_selected, compress(keys, map(self._by_hint.__contains__, hints))))
+        starts = (0, *scan.ends)
+        return [
+            (number, record_in(header, records[starts[number] : starts[number + 1]]))
+            for number in compress(count(), map(self._by_hint.__contains__, hints))
+            if self._is_selected(keys[number])
+        ]
 
     def _is_selected(self, key: bytes) -> bool:
         """A scan has only a stand-in for a long key, so that one may be selected."""

@@ -53,6 +53,13 @@ class Rule(NamedTuple):
             and header.next_offset <= self.reach.end_offset
         )
 
+    @property
+    def looks_for(self) -> object:
+        """What is equal for two rules in a partition if :meth:`may_select` is the same for both."""
+        if self.topic.kind is ReachKind.NAMED:
+            return self.selector.erasure.until_ms
+        return self.selector.topic.name, self.selector.topic.topic_id
+
     def may_select(self, header: BatchHeader, records: bytes) -> bool:
         """Return whether the records of a batch must be decoded, unless it compares keys."""
         if self.topic.kind is not ReachKind.NAMED:
@@ -106,7 +113,18 @@ def rules_of(
     erasures: Iterable[Erasure], topic_id: TopicId, partition: int, *, takes_due: bool
 ) -> Iterator[Rule]:
     """Yield the rules of those erasures that reach a partition."""
+    of_errors: dict[int, tuple[Erasure, TopicReach, PartitionReach]] = {}
     for erasure in erasures:
         for topic, reach in erasure.reaches(topic_id, partition):
+            if topic.kind is ReachKind.JOB_ERRORS:
+                # Each removes all errors before its end, so one per epoch is enough.
+                known = of_errors.get(reach.leader_epoch)
+                if known is None or known[2].end_offset < reach.end_offset:
+                    of_errors[reach.leader_epoch] = erasure, topic, reach
+                continue
             for named in [topic] if topic.kind is ReachKind.NAMED else erasure.named_topics:
                 yield Rule(Selector(erasure, named), topic, reach, takes_due)
+    for erasure, topic, reach in of_errors.values():
+        yield from (
+            Rule(Selector(erasure, it), topic, reach, takes_due) for it in erasure.named_topics
+        )

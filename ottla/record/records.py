@@ -132,6 +132,12 @@ def picking_records(
     return picked
 
 
+def record_in(header: BatchHeader, content: bytes) -> Record:
+    """Decode the bytes of one record of a batch; raises :exc:`InvalidRecordError`."""
+    (record,) = _iterate(replace(header, record_count=1), content)
+    return record
+
+
 def _iterate(header: BatchHeader, payload: bytes) -> Iterator[Record]:
     base_offset, base_timestamp_ms = header.base_offset, header.base_timestamp
     last_offset_delta = header.last_offset_delta

@@ -14,7 +14,7 @@ from ottla.storage.chunks.chunk import StoredFile
 
 OLD, NEW, LETTERS = (UUID(int=number) for number in range(1, 4))
 COMPLETE, UNKNOWN = Lineage({}), Lineage({}, is_complete=False)
-FROM_OLD = COMPLETE.of_restored(Source("shop", OLD), [6]).text()
+FROM_OLD = COMPLETE.of_restored(Source("shop", OLD, "web"), [6]).text()
 """The new topic has the first 6 of the 10 records in the backup, and 2 of its own."""
 
 KEY = {"salt": bytes(16), "key_digests": digests_of([b"ann"], bytes(16))}

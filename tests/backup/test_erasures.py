@@ -185,6 +185,18 @@ async def test_erasure_in_a_copy_takes_nothing_from_a_restore_of_the_original(wo
     assert len(await records(source, "again")) == 4
 
 
+async def test_command_names_a_restored_copy_that_the_erasure_would_not_reach(
+    world, source, capsys
+):
+    await world.back_up(source)
+    await world.restore_topic(source, "web", "scratch")
+    words = ["erase", "web", "--key", "ann", "--dry-run", "--bootstrap", source.address]
+
+    assert await asyncio.to_thread(run, words) == 0
+
+    assert "keep their records: scratch;" in capsys.readouterr().err
+
+
 async def test_restore_in_doubt_writes_nothing_until_its_user_decides(source, tmp_path, capsys):
     async def ottla(*words):
         return await asyncio.to_thread(run, [*words, "--bootstrap", source.address])

@@ -7,7 +7,7 @@ import pytest
 from ottla.config.lineage import SOURCES_MAX, Lineage, Source
 from ottla.config.topic_settings import RESTORE_SOURCE, canonical_value
 
-A, B, C = (Source("cluster", UUID(int=number)) for number in range(1, 4))
+A, B, C = (Source("cluster", UUID(int=number), "web") for number in range(1, 4))
 ORIGINAL = Lineage({})
 
 
@@ -41,7 +41,7 @@ def test_setting_is_read_as_it_was_written():
     assert Lineage.parse(lineage.text()) == lineage
 
 
-@pytest.mark.parametrize("text", ["unknown", "cluster/no-id:1", f"cluster/{A.topic_id}:"])
+@pytest.mark.parametrize("text", ["unknown", "cluster/no-id/web:1", f"cluster/{A.topic_id}/web:"])
 def test_malformed_word_is_an_unknown_source(text):
     assert Lineage.parse(text) == Lineage({}, is_complete=False)
 
@@ -50,7 +50,9 @@ def test_malformed_word_is_an_unknown_source(text):
 def test_sources_that_do_not_fit_become_unknown(sources, partitions):
     lineage = ORIGINAL
     for number in range(sources):
-        lineage = lineage.of_restored(Source("cluster", UUID(int=number)), [10**9] * partitions)
+        lineage = lineage.of_restored(
+            Source("cluster", UUID(int=number), "web"), [10**9] * partitions
+        )
 
     stored = Lineage.parse(canonical_value(RESTORE_SOURCE.key, lineage.text()))
 

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from ottla.backup.interim import INTERIM_PREFIX
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.follower import Following
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.config.lineage import INTERIM_PREFIX
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.image import PartitionImage
