@@ -106,6 +106,18 @@ async def test_records_without_a_key_stay_in_the_interim_topic_of_a_compacted_on
     assert await source.values(result.remaining_topic) == [b"keyless"]
 
 
+async def test_erasure_of_the_topic_reaches_the_interim_topic_that_a_restore_has_left(world):
+    source = await world.start()
+    await source.create("web", cleanup_policy="compact")
+    await recreate(world, source, b"keyless")
+    remaining = (await restore(world, source)).remaining_topic
+
+    await source.admin.erase(["web"], keys=[b"ann"])
+
+    (status,) = await source.admin.describe_erasures()
+    assert [(each.name, each.count) for each in status.topics] == [("web", 1), (remaining, 1)]
+
+
 async def test_running_producer_loses_and_repeats_nothing(world, source):
     await recreate(world, source)
     producer, acknowledged, is_done = await source.producer(), [], asyncio.Event()

@@ -16,7 +16,7 @@ from ottla.cli.erase.field_search import FieldSearch
 from ottla.cli.erase.key_file import GivenKey
 from ottla.cli.erase.key_search import KeySearch
 from ottla.cli.erase.preview import Matches, find_matches, find_readers
-from ottla.cli.erase.restored_copies import restored_copies
+from ottla.cli.erase.restored_copies import warn_of_restored_copies
 from ottla.cli.erase.status import locations_of, print_reports, reports_of, watch
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
@@ -154,11 +154,7 @@ async def _plan(admin: Admin, connection: Connection, selection: Selection) -> P
     if selection.erasure_id is not None:
         await _check_id_is_new(admin, selection.erasure_id)
     request = replace(request, topic_ids=tuple(topic.topic_id for topic in topics))
-    if copies := await restored_copies(admin, request.topic_names):
-        say(
-            f"warning: topics that were restored from these keep their records: {named(copies)}; "
-            "name them too, or delete them"
-        )
+    await warn_of_restored_copies(admin, request.topic_names)
     search = _search(connection, selection) if request.keys else None
     field_searches = _field_searches(connection, request)
     searches = dict.fromkeys(request.topics, search) | field_searches

@@ -21,7 +21,7 @@ async def write(servers, kafka, brokers, round_):
 
 async def _erase_by_field(servers, brokers):
     async with Admin(servers) as admin, Producer(servers) as producer:
-        await admin.create_topics([NewTopic("by-field", 1, brokers)])
+        await admin.create_topics([NewTopic("by-field", 1, brokers, {"restore.source": "unknown"})])
         for customer in (7, 8):
             await producer.send_and_wait("by-field", {"customer": customer})
         await report_copy(admin, STOPPED, cluster_id="")

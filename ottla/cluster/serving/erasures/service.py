@@ -20,6 +20,7 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.serving.erasures.copies import Copies
+from ottla.cluster.serving.erasures.interim import with_interim_topics
 from ottla.cluster.serving.erasures.reach import find_reach
 from ottla.cluster.serving.erasures.selections import Selections, selections_of
 from ottla.cluster.serving.erasures.status import Family, statuses_of
@@ -91,6 +92,7 @@ class BrokerErasuresService:
         named, request = request.topic_names, request.with_priorities(self._topic_id)
         for topic in set(request.topic_names).difference(named):
             self._access.check(Operation.DELETE, Resource(ResourceType.TOPIC, topic))
+        request = with_interim_topics(request, self._metadata.image)
         selections = await self._selections(request)
         if (known := self._known(request.erasure_id)) is not None:
             _check_is_same(known, request, selections)
