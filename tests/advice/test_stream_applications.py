@@ -179,6 +179,7 @@ def test_application_is_not_reprocessed_while_it_runs(user, app):
         while not member.assignment():
             member.getmany(timeout_ms=100)
         refusal = user.run("group", "reprocess", app.group, "--from-beginning", "--yes", status=1)
+        member.rewind()
 
     assert "1 active member" in refusal
 

@@ -200,13 +200,8 @@ def values_of(cluster: ClusterProcesses, topic: str) -> list[bytes]:
 
 
 def changed_by_restore(source: dict[str, Any], restored: dict[str, Any]) -> dict[str, Any]:
-    """Return the differences from what a restore of ``source`` must give.
-
-    The records of the topic ``idempotent`` are years old, so the restore must lift its retention.
-    """
-    name = "topic idempotent"
-    settings = {**source["settings"], name: {**source["settings"][name], "retention.ms": "-1"}}
-    return differences(_backed_up({**source, "settings": settings}), _backed_up(restored))
+    """Return the differences from what a restore of ``source`` must give."""
+    return differences(_backed_up(source), _backed_up(restored))
 
 
 def _backed_up(state: dict[str, Any]) -> dict[str, Any]:
