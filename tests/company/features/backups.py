@@ -25,7 +25,6 @@ class Backups(Feature):
     def allow_restoring(self, topic):
         rights = "create,write,alter-configs,delete"
         self.site.allow(RESTORER, f"{rights} topic {topic}", f"{rights} topic {topic}-*")
-        self.site.allow(RESTORER, "alter cluster")
 
     @step
     def back_up(self):

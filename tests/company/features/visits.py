@@ -18,6 +18,7 @@ _PYTHON = ROOT / ".venv-streams/bin/python"
 
 
 class Visits(Feature):
+    IS_HEAVY = True
     NEEDS = ("tables",)
     AFTER = ("warehouse",)
 
