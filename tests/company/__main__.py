@@ -44,7 +44,7 @@ def run_here(seed, given):
     except (NotAvailableError, SetupFailedError) as error:
         shutil.rmtree(folder)
         return status_of(error)
-    shutil.rmtree(folder)
+    shutil.rmtree(folder, ignore_errors=True)  # A killed broker may still finish an upload.
     return 0
 
 
@@ -59,6 +59,9 @@ def run_apart(seed):
 
 
 def seed_range(text):
+    if "+" in text:
+        first, count = map(int, text.split("+"))
+        return range(first, first + count)
     first, _, last = text.partition("-")
     return range(int(first), int(last or first) + 1)
 
@@ -67,9 +70,9 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--seeds", type=seed_range, default="1", help="such as 7 or 1-20")
+    parser.add_argument("--seeds", type=seed_range, default="1", help="7, 1-20, or FIRST+COUNT")
     parser.add_argument("--rounds", type=int, default=1, help="each takes every step once")
-    parser.add_argument("--jobs", type=int, default=2, help="seeds that run side by side")
+    parser.add_argument("--jobs", type=int, default=3, help="seeds that run side by side")
     parser.add_argument("--without", nargs="+", default=(), choices=feature_classes())
     parser.add_argument("--short", action="store_true", help="the history of the gate")
     given = parser.parse_args()

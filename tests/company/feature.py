@@ -38,7 +38,7 @@ class Feature:
     """The files of other features that start first."""
 
     IS_HEAVY = False
-    """Whether the short history leaves it out."""
+    """Whether it runs costly programs. The short history leaves it out, and so do some seeds."""
 
     def __init__(self, company):
         self.company, self.site, self.model = company, company.site, company.model

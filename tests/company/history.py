@@ -14,6 +14,8 @@ from tests.company.site import PATIENCE_S, Site
 FIRST_CUSTOMERS = 5
 ERASURES = 2
 """Per round. Each holder is absent during one of them."""
+LEFT_OUT = 0.3
+"""The share of the seeds that save time by leaving out a given heavy feature."""
 POLL_S = 0.5
 
 
@@ -23,6 +25,7 @@ class Company:
         self.features = {name: kind(self) for name, kind in kinds.items()}
         self.unproven = {}
         """The markers of the erasures that nobody waits for, by ticket."""
+        self._has_settled = False
         self._began_s, self._tickets, self._producers = time.monotonic(), count(1), {}
 
     def open(self):
@@ -30,7 +33,6 @@ class Company:
         self._each("start")
         self._each("welcome", [self.model.add_customer() for _ in range(FIRST_CUSTOMERS)])
         self._each("work", self.model.customers)
-        self.settle()
         self.say(f"opened with {', '.join(self.features)}")
 
     def play_round(self):
@@ -85,6 +87,7 @@ class Company:
     def settle(self):
         for each in self.features.values():
             self.await_none(each.differences)
+        self._has_settled = True
 
     def search(self):
         for each in self.features.values():
@@ -112,6 +115,8 @@ class Company:
         self.search()
 
     def erase_customer(self, absences):
+        if not self._has_settled:
+            self.settle()  # The cluster knows only those holders that have started.
         self._each("welcome", [self.model.add_customer()])
         customer = self.chance.choice(self.model.customers[:-1])
         self._each("work", [customer])
@@ -158,7 +163,13 @@ def _ending_early(absence):
         yield stack.enter_context(absence()), stack.close
 
 
+def _heavy_features():
+    return [name for name, kind in feature_classes().items() if kind.IS_HEAVY]
+
+
 def play(folder, seed, *, rounds=1, without=()):
+    chance = random.Random(f"features of {seed}")
+    without = [*without, *(each for each in _heavy_features() if chance.random() < LEFT_OUT)]
     with Site(folder) as site:
         company = Company(site, seed, feature_classes(without))
         company.open()
@@ -171,11 +182,11 @@ def play(folder, seed, *, rounds=1, without=()):
 
 def play_short(folder, seed):
     """The steps of the gate. The erasure by offsets is last, because its proof takes 20 seconds."""
-    heavy = [name for name, kind in feature_classes().items() if kind.IS_HEAVY]
     with Site(folder) as site:
-        company = Company(site, seed, feature_classes(heavy))
+        company = Company(site, seed, feature_classes(_heavy_features()))
         company.open()
         steps, absences = company.methods("step"), company.methods("absence")
-        erase = partial(company.erase_customer, [*absences.values()])
-        company.take([steps["back_up"], erase, steps["erase_offsets_of_restored_topic"]])
+        erase = partial(company.erase_customer, [absences["location_is_unreachable"]])
+        company.take([steps["back_up"], steps["kill_broker"], erase])
+        company.take([steps["erase_offsets_of_restored_topic"]])
         company.close()
