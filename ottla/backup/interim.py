@@ -88,7 +88,9 @@ async def _open(admin: Admin, paused: TopicDescription) -> CreatedTopic:
         reopen = ConfigChange(RESTORE_INCOMPLETE.key, "true")
         await admin.alter_configs({ConfigResource.topic(name): [reopen]})
         (found,) = await admin.describe_topics([name])
-        return CreatedTopic(name, found.topic_id, *counts)
+        return CreatedTopic(
+            name=name, topic_id=found.topic_id, partitions=counts[0], replication_factor=counts[1]
+        )
     return created
 
 

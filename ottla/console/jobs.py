@@ -27,7 +27,7 @@ async def jobs_page(page: Page) -> Response:
     """List the jobs in one state."""
     name, state = page.request.query_params.get("queue", ""), page.asked("state", "running")
     admin = await page.admin()
-    queue, found = await admin.describe_queue(name), JobPage([], None)
+    queue, found = await admin.describe_queue(name), JobPage(jobs=[], next_cursor=None)
     mark = await topics_mark(admin, queue)
     if state != "dead" or queue.dead_letter_topic or queue.dead_letter_error:
         found = await _find(page, name, cast(JobState, state))
@@ -63,7 +63,7 @@ async def _find(page: Page, name: str, state: JobState) -> JobPage:
         cursor = found.next_cursor
         is_full = len(jobs) == ROWS or (jobs and not search)
         if cursor is None or is_full or time.monotonic() > deadline_s:
-            return JobPage(jobs, cursor)
+            return JobPage(jobs=jobs, next_cursor=cursor)
         await pacer.worked(time.process_time() - began_s)
 
 

@@ -54,7 +54,12 @@ class Cluster:
     async def describe_broker(self, *, with_partitions, only):
         load = BrokerLoad(busy_share=1, clients=("shop",))
         return BrokerDescription(
-            0, "", 0, (), load=load, producers=ProducerMemory(creators=("shop",))
+            broker_id=0,
+            version="",
+            started_at_ms=0,
+            log_directories=(),
+            load=load,
+            producers=ProducerMemory(creators=("shop",)),
         )
 
     def recent_changes(self):

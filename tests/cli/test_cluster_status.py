@@ -39,7 +39,10 @@ CaptureFixture = pytest.CaptureFixture[str]
 
 def broker(number: int, **more: bool) -> BrokerAddress:
     return BrokerAddress(
-        number, Address("b", 7092 + number), rack="", **{"is_fenced": False, **more}
+        broker_id=number,
+        address=Address("b", 7092 + number),
+        rack="",
+        **{"is_fenced": False, **more},
     )
 
 
@@ -96,7 +99,11 @@ def status(
             offline_partitions=offline,
             metadata_offset=9,
         ),
-        [TopicDescription("web", UUID(int=1), is_internal=False, partitions=partitions)],
+        [
+            TopicDescription(
+                name="web", topic_id=UUID(int=1), is_internal=False, partitions=partitions
+            )
+        ],
         QuorumDescription(
             leader_id=controller,
             term=4,
@@ -131,10 +138,21 @@ def test_state_of_a_broker_is_what_hinders_it_most(flags: dict[str, bool], state
 
 
 def test_broker_with_a_full_disk_is_not_shown_as_stopping() -> None:
-    directory = LogDirectory("/data", StorageError("no space"), 100, 0, (), is_full=True)
+    directory = LogDirectory(
+        path="/data",
+        error=StorageError("no space"),
+        total_bytes=100,
+        usable_bytes=0,
+        partitions=(),
+        is_full=True,
+    )
     found = status(
         brokers=[broker(0, is_shutting_down=True), broker(1, is_shutting_down=True)],
-        described=[BrokerDescription(0, "", 0, (directory,))],
+        described=[
+            BrokerDescription(
+                broker_id=0, version="", started_at_ms=0, log_directories=(directory,)
+            )
+        ],
     )
 
     assert [each.state for each in found.brokers[:2]] == ["full", "stopping"]
@@ -217,7 +235,11 @@ def with_full_disk(broker_id: int) -> list[BrokerDescription]:
         error=StorageError("full"),
         is_full=True,
     )
-    return [BrokerDescription(broker_id, "", 0, (directory,))]
+    return [
+        BrokerDescription(
+            broker_id=broker_id, version="", started_at_ms=0, log_directories=(directory,)
+        )
+    ]
 
 
 @pytest.mark.parametrize(
@@ -339,7 +361,12 @@ def test_person_is_spared_the_rest_of_a_long_list() -> None:
 
 def on_servers(dead: Sequence[int]) -> ClusterStatus:
     brokers = [
-        BrokerAddress(at, Address("ab"[at % 2], 7092 + at // 2), f"r{at % 2}", at in dead)
+        BrokerAddress(
+            broker_id=at,
+            address=Address("ab"[at % 2], 7092 + at // 2),
+            rack=f"r{at % 2}",
+            is_fenced=at in dead,
+        )
         for at in range(4)
     ]
     return status(brokers=brokers)
@@ -362,7 +389,16 @@ def test_programs_get_the_servers_after_the_brokers(capsys: CaptureFixture) -> N
 
 
 def test_serving_broker_that_was_not_described_is_named(capsys: CaptureFixture) -> None:
-    print_status(status(described=[BrokerDescription(each, "0.7.0", 0, ()) for each in (0, 1)]))
+    print_status(
+        status(
+            described=[
+                BrokerDescription(
+                    broker_id=each, version="0.7.0", started_at_ms=0, log_directories=()
+                )
+                for each in (0, 1)
+            ]
+        )
+    )
 
     assert "omits the disks and kept records of broker 2," in capsys.readouterr().err
 
@@ -375,7 +411,12 @@ def test_kept_records_beyond_the_table_are_counted() -> None:
 
 def test_unclean_election_does_not_judge_partitions_beyond_the_list(capsys: CaptureFixture) -> None:
     partitions = [TopicPartition("web", number) for number in range(REPORTED_LOGS_MAX + 1)]
-    logs = [ReportedLog(each, 0, 5, 5, "sound") for each in partitions[:REPORTED_LOGS_MAX]]
+    logs = [
+        ReportedLog(
+            topic_partition=each, broker_id=0, end_offset=5, high_watermark=5, condition="sound"
+        )
+        for each in partitions[:REPORTED_LOGS_MAX]
+    ]
 
     _say_what_there_is(partitions, logs)
 

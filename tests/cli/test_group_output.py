@@ -46,7 +46,16 @@ def a_member(**fields: object) -> GroupMemberDescription:
 
 
 def group(*members: GroupMemberDescription) -> GroupDescription:
-    return GroupDescription("mine", "consumer", "Stable", "consumer", "", 3, 1, members)
+    return GroupDescription(
+        group_id="mine",
+        type="consumer",
+        state="Stable",
+        protocol_type="consumer",
+        assignor="",
+        epoch=3,
+        coordinator_id=1,
+        members=members,
+    )
 
 
 # --- What is shown --------------------------------------------------------------------------------

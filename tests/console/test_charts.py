@@ -55,7 +55,11 @@ def test_history_omits_the_smallest_lag_first():
 
 
 def test_the_history_of_a_queue_has_zeros_for_idle_minutes_and_only_its_window():
-    minutes = [JobCounts(0, 7, 1), JobCounts(100 * 60_000, 4, 0), JobCounts(102 * 60_000, 0, 2)]
+    minutes = [
+        JobCounts(start_ms=0, finished=7, failed=1),
+        JobCounts(start_ms=100 * 60_000, finished=4, failed=0),
+        JobCounts(start_ms=102 * 60_000, finished=0, failed=2),
+    ]
 
     hour = history_of(minutes, 102 * 60_000 + 5, is_day=False)
     day = history_of(minutes, 102 * 60_000 + 5, is_day=True)

@@ -16,7 +16,16 @@ WEB = TopicPartition("web", 0)
 def growth(first, second, *, after_ms=2_000, members=1, protocol_type="consumer"):
     """Return the growth between two committed offsets in a log of 100 records."""
     present = [member(each) for each in range(members)]
-    group = GroupDescription("g", "classic", "Stable", protocol_type, "", 1, 0, present)
+    group = GroupDescription(
+        group_id="g",
+        type="classic",
+        state="Stable",
+        protocol_type=protocol_type,
+        assignor="",
+        epoch=1,
+        coordinator_id=0,
+        members=present,
+    )
     trends = LagTrends()
     for at_ms, offset in ((0, first), (after_ms, second)):
         trends.add(

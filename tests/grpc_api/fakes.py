@@ -461,7 +461,9 @@ class EmptyCluster:
 
     async def describe_broker(self, *, with_partitions: bool = True) -> BrokerDescription:
         del with_partitions
-        return BrokerDescription(BrokerId(0), "test", 1, [])
+        return BrokerDescription(
+            broker_id=BrokerId(0), version="test", started_at_ms=1, log_directories=[]
+        )
 
     def log_events(self) -> Sequence[str]:
         return ()

@@ -16,7 +16,9 @@ from ottla.model.errors import InvalidRequestError
 from ottla.model.moves import MoveGoal
 from ottla.v1 import cluster_pb2, configs_pb2
 
-FULL = LogDirectory("/data", None, 10, 0, (), is_full=True)
+FULL = LogDirectory(
+    path="/data", error=None, total_bytes=10, usable_bytes=0, partitions=(), is_full=True
+)
 
 
 def test_message_may_omit_the_prefix_of_a_flag():

@@ -11,7 +11,13 @@ def cluster_of(sizes, *, dead=(), replicas=3):
     """Ids go round the servers, as in a cluster that grew by hand. ``dead`` has broker ids."""
     places = sorted((index, server) for server, size in enumerate(sizes) for index in range(size))
     brokers = tuple(
-        BrokerAddress(at, Address(f"s{server}", 7092 + index), "", at in dead, version="0.2.0")
+        BrokerAddress(
+            broker_id=at,
+            address=Address(f"s{server}", 7092 + index),
+            rack="",
+            is_fenced=at in dead,
+            version="0.2.0",
+        )
         for at, (index, server) in enumerate(places)
     )
     on = [
@@ -23,14 +29,34 @@ def cluster_of(sizes, *, dead=(), replicas=3):
         ids = tuple(each[number // len(on) % len(each)] for each in servers)
         alive = tuple(each for each in ids if each not in dead)
         leader = alive[0] if alive else -1
-        partitions.append(PartitionDescription(number, leader, 1, ids, alive, (), -1, -1, -1))
+        partitions.append(
+            PartitionDescription(
+                partition=number,
+                leader=leader,
+                leader_epoch=1,
+                replicas=ids,
+                in_sync_replicas=alive,
+                eligible_leader_replicas=(),
+                log_start_offset=-1,
+                high_watermark=-1,
+                size_bytes=-1,
+            )
+        )
     return replace(
         SOUND,
         cluster=replace(SOUND.cluster, brokers=brokers),
         topics=(replace(SOUND.topics[0], partitions=tuple(partitions)),),
         quorum=replace(
             SOUND.quorum,
-            nodes=tuple(QuorumNode(at, True, at not in dead, None) for at in range(3)),  # noqa: FBT003
+            nodes=tuple(
+                QuorumNode(
+                    broker_id=at,
+                    is_voter=True,
+                    is_connected=at not in dead,
+                    offered_directory_id=None,
+                )
+                for at in range(3)
+            ),
         ),
         answers={
             at: answered(at, machine_id=f"s{server}")

@@ -53,35 +53,71 @@ def machine(broker_id: int, **changes: object) -> Machine:
 
 
 def answered(broker_id: int, *, free: int = 500 * GB, **changes: object) -> Answered:
-    directory = LogDirectory("/data", None, 1000 * GB, free, ())
+    directory = LogDirectory(
+        path="/data", error=None, total_bytes=1000 * GB, usable_bytes=free, partitions=()
+    )
     broker = BrokerDescription(
-        broker_id, "0.2.0", 0, (directory,), machine=machine(broker_id, **changes)
+        broker_id=broker_id,
+        version="0.2.0",
+        started_at_ms=0,
+        log_directories=(directory,),
+        machine=machine(broker_id, **changes),
     )
     return Answered(broker=broker, asked_at_ms=NOW_MS, answered_at_ms=NOW_MS)
 
 
 def partition(*, leader: int = 0, in_sync: tuple[int, ...] = (0, 1, 2)) -> PartitionDescription:
-    return PartitionDescription(0, leader, 1, (0, 1, 2), in_sync, (), -1, -1, -1)
+    return PartitionDescription(
+        partition=0,
+        leader=leader,
+        leader_epoch=1,
+        replicas=(0, 1, 2),
+        in_sync_replicas=in_sync,
+        eligible_leader_replicas=(),
+        log_start_offset=-1,
+        high_watermark=-1,
+        size_bytes=-1,
+    )
 
 
 def topic(name: str, part: PartitionDescription) -> TopicDescription:
-    return TopicDescription(name, UUID(int=1), is_internal=False, partitions=(part,))
+    return TopicDescription(name=name, topic_id=UUID(int=1), is_internal=False, partitions=(part,))
 
 
 BROKERS = tuple(
-    BrokerAddress(each, Address(HOST, 7092 + each), "", is_fenced=False, version="0.2.0")
+    BrokerAddress(
+        broker_id=each,
+        address=Address(HOST, 7092 + each),
+        rack="",
+        is_fenced=False,
+        version="0.2.0",
+    )
     for each in range(3)
 )
 SOUND = Facts(
     now_ms=NOW_MS,
     bootstrap=(Address(HOST, 7092),),
-    cluster=ClusterDescription("c", 0, BROKERS, 1, 1, 0, 0, 9, 2, 2),
+    cluster=ClusterDescription(
+        cluster_id="c",
+        controller_id=0,
+        brokers=BROKERS,
+        topics=1,
+        partitions=1,
+        under_replicated_partitions=0,
+        offline_partitions=0,
+        metadata_offset=9,
+        metadata_level=2,
+        latest_metadata_level=2,
+    ),
     topics=(topic("web", partition()),),
     quorum=QuorumDescription(
-        0,
-        1,
-        1,
-        tuple(QuorumNode(each, True, True, None) for each in range(3)),  # noqa: FBT003
+        leader_id=0,
+        term=1,
+        applied_index=1,
+        nodes=tuple(
+            QuorumNode(broker_id=each, is_voter=True, is_connected=True, offered_directory_id=None)
+            for each in range(3)
+        ),
     ),
     answers={each: answered(each) for each in range(3)},
     endpoints=(Endpoint(broker_id=0, listener="PLAINTEXT", address=Address(HOST, 9092)),),
@@ -109,7 +145,10 @@ def test_healthy_cluster_is_one_line() -> None:
 def test_dead_voter_is_one_finding_that_names_the_users_topics_first() -> None:
     lacking = partition(in_sync=(0, 1))
     internal = replace(topic("__consumer_offsets", lacking), is_internal=True)
-    nodes = (*SOUND.quorum.nodes[:2], QuorumNode(2, True, False, None))  # noqa: FBT003
+    nodes = (
+        *SOUND.quorum.nodes[:2],
+        QuorumNode(broker_id=2, is_voter=True, is_connected=False, offered_directory_id=None),
+    )
     facts = replace(
         SOUND,
         cluster=replace(SOUND.cluster, brokers=(*BROKERS[:2], replace(BROKERS[2], is_fenced=True))),
@@ -147,7 +186,12 @@ def in_racks(*racks, voters=3, hosts=()):
         replace(BROKERS[0], broker_id=number, rack=rack, address=Address(host, 7092 + number))
         for number, (rack, host) in enumerate(zip(racks, hosts or [HOST] * len(racks), strict=True))
     )
-    nodes = tuple(QuorumNode(each, each < voters, True, None) for each in range(len(racks)))  # noqa: FBT003
+    nodes = tuple(
+        QuorumNode(
+            broker_id=each, is_voter=each < voters, is_connected=True, offered_directory_id=None
+        )
+        for each in range(len(racks))
+    )
     facts = replace(
         SOUND,
         cluster=replace(SOUND.cluster, brokers=brokers),
@@ -318,7 +362,10 @@ def test_upgrades_that_are_not_finished() -> None:
 
 
 def test_voter_that_lost_its_data() -> None:
-    nodes = (*SOUND.quorum.nodes[:2], QuorumNode(2, True, False, b"new"))  # noqa: FBT003
+    nodes = (
+        *SOUND.quorum.nodes[:2],
+        QuorumNode(broker_id=2, is_voter=True, is_connected=False, offered_directory_id=b"new"),
+    )
     found = only(replace(SOUND, quorum=replace(SOUND.quorum, nodes=nodes)))
 
     assert found.command == "ottla cluster readmit-voter 2"
@@ -326,12 +373,30 @@ def test_voter_that_lost_its_data() -> None:
 
 def member(*assigned: int) -> GroupMemberDescription:
     partitions = frozenset(TopicPartition("web", each) for each in assigned)
-    return GroupMemberDescription("m", "", "c", "", "", 1, (), "", partitions, frozenset())
+    return GroupMemberDescription(
+        member_id="m",
+        instance_id="",
+        client_id="c",
+        client_host="",
+        rack="",
+        member_epoch=1,
+        topics=(),
+        pattern="",
+        assignment=partitions,
+        target=frozenset(),
+    )
 
 
 def test_groups_that_hang_or_have_idle_members() -> None:
     group = GroupDescription(
-        "g", "classic", "Stable", "consumer", "range", 3, 0, (member(0), member())
+        group_id="g",
+        type="classic",
+        state="Stable",
+        protocol_type="consumer",
+        assignor="range",
+        epoch=3,
+        coordinator_id=0,
+        members=(member(0), member()),
     )
     hanging = replace(SOUND, groups=(group,), rebalancing_ms={"g": 6_000})
 
@@ -343,7 +408,13 @@ def test_groups_that_hang_or_have_idle_members() -> None:
 
 def test_transaction_that_hangs() -> None:
     open_one = TransactionDescription(
-        "pay", 1, 0, "Ongoing", 60_000, NOW_MS - 3_600_000, (TopicPartition("web", 0),)
+        transactional_id="pay",
+        producer_id=1,
+        producer_epoch=0,
+        state="Ongoing",
+        timeout_ms=60_000,
+        started_at_ms=NOW_MS - 3_600_000,
+        partitions=(TopicPartition("web", 0),),
     )
 
     assert only(replace(SOUND, transactions=(open_one,))).command == "ottla transaction abort pay"
@@ -360,7 +431,13 @@ def test_transaction_that_hangs() -> None:
 )
 def test_transaction_that_blocks_readers_within_its_timeout(minutes, blocked, severities):
     open_one = TransactionDescription(
-        "pay", 1, 0, "Ongoing", 900_000, NOW_MS - 60_000 * minutes, (TopicPartition("web", 0),)
+        transactional_id="pay",
+        producer_id=1,
+        producer_epoch=0,
+        state="Ongoing",
+        timeout_ms=900_000,
+        started_at_ms=NOW_MS - 60_000 * minutes,
+        partitions=(TopicPartition("web", 0),),
     )
 
     found = examine(replace(SOUND, transactions=(open_one,), blocked=blocked))
@@ -369,13 +446,29 @@ def test_transaction_that_blocks_readers_within_its_timeout(minutes, blocked, se
 
 
 def test_decided_transaction_is_not_aborted():
-    decided = TransactionDescription("pay", 1, 0, "PrepareCommit", 60_000, NOW_MS - 3_600_000, ())
+    decided = TransactionDescription(
+        transactional_id="pay",
+        producer_id=1,
+        producer_epoch=0,
+        state="PrepareCommit",
+        timeout_ms=60_000,
+        started_at_ms=NOW_MS - 3_600_000,
+        partitions=(),
+    )
 
     assert not only(replace(SOUND, transactions=(decided,))).command
 
 
 def test_transaction_does_not_hang_by_one_wrong_clock():
-    young = TransactionDescription("pay", 1, 0, "Ongoing", 60_000, NOW_MS, ())
+    young = TransactionDescription(
+        transactional_id="pay",
+        producer_id=1,
+        producer_epoch=0,
+        state="Ongoing",
+        timeout_ms=60_000,
+        started_at_ms=NOW_MS,
+        partitions=(),
+    )
 
     assert examine(replace(SOUND, transactions=(young,), now_ms=NOW_MS + 3_600_000)) == []
 
@@ -485,7 +578,13 @@ def test_name_of_a_group_does_not_steer_the_terminal() -> None:
 )
 def test_damaging_disk_is_named_and_is_an_error_while_it_stops_consumers(in_use, severity):
     directory = LogDirectory(
-        "/data", None, 1000 * GB, 500 * GB, (), damaged_files=1, damaged_partitions=in_use
+        path="/data",
+        error=None,
+        total_bytes=1000 * GB,
+        usable_bytes=500 * GB,
+        partitions=(),
+        damaged_files=1,
+        damaged_partitions=in_use,
     )
     answer = replace(answered(0), broker=replace(answered(0).broker, log_directories=(directory,)))
 
@@ -497,7 +596,14 @@ def test_damaging_disk_is_named_and_is_an_error_while_it_stops_consumers(in_use,
 
 def test_broker_that_is_fenced_for_a_stalled_disk_is_reported_with_that_reason() -> None:
     stall = DiskStalledError("the disk that holds /data is stalled")
-    directory = LogDirectory("/data", stall, 1000 * GB, 500 * GB, (), is_stalled=True)
+    directory = LogDirectory(
+        path="/data",
+        error=stall,
+        total_bytes=1000 * GB,
+        usable_bytes=500 * GB,
+        partitions=(),
+        is_stalled=True,
+    )
     answer = replace(answered(0), broker=replace(answered(0).broker, log_directories=(directory,)))
     cluster = replace(SOUND.cluster, brokers=(replace(BROKERS[0], is_fenced=True), *BROKERS[1:]))
 
@@ -513,10 +619,31 @@ def test_broker_that_the_user_may_not_describe_is_not_reported_as_down() -> None
 
 def archiving(*, free=500 * GB, **changes):
     """Broker 0 leads web-0, which is archived."""
-    status = replace(ArchiveStatus(9 * GB, 900, 800, 2 * GB, 5_000, ""), **changes)
-    hosted = HostedPartition(TopicPartition("web", 0), 3 * GB, 3, 0, 999, 999, 999, archive=status)
+    status = replace(
+        ArchiveStatus(
+            archived_bytes=9 * GB,
+            end_offset=900,
+            local_start_offset=800,
+            waiting_bytes=2 * GB,
+            waiting_ms=5_000,
+            upload_error="",
+        ),
+        **changes,
+    )
+    hosted = HostedPartition(
+        topic_partition=TopicPartition("web", 0),
+        size_bytes=3 * GB,
+        segments=3,
+        log_start_offset=0,
+        log_end_offset=999,
+        durable_end_offset=999,
+        high_watermark=999,
+        archive=status,
+    )
     answer = answered(0)
-    directory = LogDirectory("/data", None, 1000 * GB, free, (hosted,))
+    directory = LogDirectory(
+        path="/data", error=None, total_bytes=1000 * GB, usable_bytes=free, partitions=(hosted,)
+    )
     answer = replace(answer, broker=replace(answer.broker, log_directories=(directory,)))
     return replace(SOUND, answers={**SOUND.answers, 0: answer})
 

@@ -21,7 +21,16 @@ ARCHIVED = {**EXPIRING, "remote.storage.enable": "true"}
 
 def answer(broker_id=0, *, web=900 * GB, free=50 * GB, name=WEB, archive=None, **changes):
     """A disk of 1 TB with a partition of 1,000 records; ``changes`` are for its directory."""
-    hosted = HostedPartition(name, web, 3, 0, 1_000, 1_000, 1_000, archive=archive)
+    hosted = HostedPartition(
+        topic_partition=name,
+        size_bytes=web,
+        segments=3,
+        log_start_offset=0,
+        log_end_offset=1_000,
+        durable_end_offset=1_000,
+        high_watermark=1_000,
+        archive=archive,
+    )
     sound = answered(broker_id, free=free, **changes.pop("machine", {}))
     changes = {"partitions": (hosted,), "contents": DirectoryContents(live_bytes=web), **changes}
     directory = replace(sound.broker.log_directories[0], **changes)
@@ -94,8 +103,18 @@ def test_nothing_is_expired_unless_all_readers_were_seen():
 
 
 def queue(start_offset, *, name="web", keeps="true"):
-    partitions = [QueuePartition(WEB, start_offset, waiting=1_000 - start_offset)]
-    return (QueueDescription(name, (), partitions, {KEEP_UNFINISHED: keeps}, ()),)
+    partitions = [
+        QueuePartition(topic_partition=WEB, start_offset=start_offset, waiting=1_000 - start_offset)
+    ]
+    return (
+        QueueDescription(
+            name=name,
+            members=(),
+            partitions=partitions,
+            configs={KEEP_UNFINISHED: keeps},
+            dead_letter_ids=(),
+        ),
+    )
 
 
 def test_backlog_needs_workers():
@@ -158,7 +177,17 @@ def test_other_files_of_the_broker_go_before_any_record(field, problem, remedy):
 
 
 def archived(end_offset, **changes):
-    return answer(archive=ArchiveStatus(GB, end_offset, 0, 0, 0, "", **changes))
+    return answer(
+        archive=ArchiveStatus(
+            archived_bytes=GB,
+            end_offset=end_offset,
+            local_start_offset=0,
+            waiting_bytes=0,
+            waiting_ms=0,
+            upload_error="",
+            **changes,
+        )
+    )
 
 
 def test_archived_topic_gets_a_local_retention():

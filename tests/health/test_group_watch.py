@@ -15,7 +15,16 @@ WEB, OTHER = TopicPartition("web", 0), TopicPartition("web", 1)
 
 
 def lag(committed, *, state="Stable", epoch=1, reader=True):
-    group = GroupDescription("g", "classic", state, "consumer", "", epoch, 0, (member(0),))
+    group = GroupDescription(
+        group_id="g",
+        type="classic",
+        state=state,
+        protocol_type="consumer",
+        assignor="",
+        epoch=epoch,
+        coordinator_id=0,
+        members=(member(0),),
+    )
     assignee = member(0) if reader else None
     return GroupLag(group, [PartitionLag(WEB, committed, assignee, range(99), 9, oldest_ms=1)])
 

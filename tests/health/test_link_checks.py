@@ -10,7 +10,7 @@ REASON = "b0:7092: the response has HTTP status 503"
 
 
 def reported_by(followers, *, stops):
-    failures = (LinkFailure(0, REASON, stops_replication=stops),)
+    failures = (LinkFailure(leader_id=0, reason=REASON, stops_replication=stops),)
     answers = {
         each: replace(answer, broker=replace(answer.broker, link_failures=failures))
         for each, answer in SOUND.answers.items()

@@ -26,7 +26,14 @@ SILENT = {**STOPPED, "report_age_ms": MIRROR_SILENT_MS}
 def findings(**topics):
     hosted = tuple(
         HostedPartition(
-            TopicPartition(name, number), 1, 1, 0, 6, 6, 6, mirror=MirrorStatus(**HEALTHY | changes)
+            topic_partition=TopicPartition(name, number),
+            size_bytes=1,
+            segments=1,
+            log_start_offset=0,
+            log_end_offset=6,
+            durable_end_offset=6,
+            high_watermark=6,
+            mirror=MirrorStatus(**HEALTHY | changes),
         )
         for name, partitions in topics.items()
         for number, changes in enumerate(partitions)

@@ -67,7 +67,10 @@ def test_omissions_during_an_outage_are_not_a_second_finding():
 
 def test_rebalancing_groups_are_checked_first_and_empty_ones_last():
     states = ["Empty", "Stable", "Reconciling"]
-    groups = [GroupListing(state, "classic", state, "consumer") for state in states]
+    groups = [
+        GroupListing(group_id=state, type="classic", state=state, protocol_type="consumer")
+        for state in states
+    ]
 
     assert [each.state for each in likeliest_trouble_first(groups)] == states[::-1]
 

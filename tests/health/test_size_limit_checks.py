@@ -10,8 +10,17 @@ from tests.health.test_disk_checks import WEB, answer, facts_of
 
 
 def findings(used, *, limit=10 * GB, free=500 * GB):
-    status = SizeLimitStatus(used, limit, limit)
-    hosted = HostedPartition(WEB, used, 1, 0, 1, 1, 1, size_limit=status)
+    status = SizeLimitStatus(used_bytes=used, share_bytes=limit, topic_limit_bytes=limit)
+    hosted = HostedPartition(
+        topic_partition=WEB,
+        size_bytes=used,
+        segments=1,
+        log_start_offset=0,
+        log_end_offset=1,
+        durable_end_offset=1,
+        high_watermark=1,
+        size_limit=status,
+    )
     return list(check_size_limits(facts_of(answer(free=free, partitions=(hosted,)))))
 
 

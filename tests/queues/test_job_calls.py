@@ -35,7 +35,7 @@ def first_protocol(call):
     ids=range(8),
 )
 def test_a_task_shows_its_name_and_arguments(value, arguments):
-    assert task_call_of(value) == TaskCall("shop.mail", arguments, "7")
+    assert task_call_of(value) == TaskCall(name="shop.mail", arguments=arguments, task_id="7")
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ async def _find(admin: Admin, name: str, wanted: Wanted) -> JobPage:
         )
         found += page.jobs
         if (cursor := page.next_cursor) is None or len(found) >= wanted.limit:
-            return JobPage(found, cursor)
+            return JobPage(jobs=found, next_cursor=cursor)
 
 
 async def _decoded(

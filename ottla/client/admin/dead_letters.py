@@ -88,7 +88,7 @@ _POLL_INTERVAL_MS: Final = 10
 _DIGITS_MAX: Final = 18
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetter:
     """A record that was rejected or used up its attempts."""
 
@@ -131,7 +131,7 @@ class DeadLetter:
         return sum(len(part or b"") for part in parts)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Resolution:
     """The result of resending or discarding dead letters."""
 
@@ -177,7 +177,7 @@ async def resolve(
     """Resend letters to their topics if those are in ``resend_to``; with ``None``, discard them."""
     state = await read_state(admin, topic)
     if not (selected := _selected(state, topic, _parsed(ids))):
-        return Resolution(0, {})
+        return Resolution(count=0, skipped={})
     await _create_companion(admin, topic)
     now_ms, tally = session_of(admin).connections.now_ms, _Tally()
     backoff, deadline_ms = Backoff(_TURN_DELAY_MS, TURN_DELAY_MAX_MS), now_ms() + TURN_TIMEOUT_MS
@@ -194,7 +194,7 @@ async def resolve(
             if now_ms() > deadline_ms:
                 raise
         else:
-            return Resolution(tally.count, tally.skipped)
+            return Resolution(count=tally.count, skipped=tally.skipped)
         await asyncio.sleep(backoff.random_source.uniform(0, backoff.next_delay_ms()) / 1000)
 
 

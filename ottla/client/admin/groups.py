@@ -28,7 +28,7 @@ from ottla.model.wording import counted, named, plural
 from ottla.v1 import groups_pb2
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupListing:
     """A group in a list."""
 
@@ -40,7 +40,7 @@ class GroupListing:
     """``consumer`` for groups that read topics; other systems use groups for other purposes."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupMemberDescription:
     """One member of a group."""
 
@@ -64,7 +64,7 @@ class GroupMemberDescription:
         return self.client_host.removeprefix("/")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupDescription:
     """One group with its members."""
 

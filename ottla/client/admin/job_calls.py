@@ -20,7 +20,7 @@ PARSED_BYTES_MAX: Final = 2 * MIB
 """Twice the default limit of a record; parsing this much takes some milliseconds."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TaskCall:
     """The call that a job of Celery or Django stands for."""
 
@@ -86,4 +86,5 @@ def _call(*parts: object) -> TaskCall:
     """JSON can hold lone surrogates, which no terminal or page can."""
     texts = (str(part).encode(errors="backslashreplace").decode() for part in parts)
     limit = TEXT_CHARACTERS_MAX
-    return TaskCall(*(text if len(text) <= limit else f"{text[:limit]}…" for text in texts))
+    name, arguments, task_id = (it if len(it) <= limit else f"{it[:limit]}…" for it in texts)
+    return TaskCall(name=name, arguments=arguments, task_id=task_id)

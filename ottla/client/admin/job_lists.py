@@ -55,7 +55,7 @@ _POSITION: Final = re.compile(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})")
 _LETTER_ID: Final = re.compile(r"([0-9]{1,9}:)?[0-9]{1,18}")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class JobDescription:
     """A job in a list. Its texts come from users, so a display must escape them."""
 
@@ -79,7 +79,7 @@ class JobDescription:
     """Why the last attempt failed. After a change of leader, only a dead job has all of it."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class JobPage:
     """Some jobs. A page may be short, or empty, without being the last."""
 
@@ -104,13 +104,13 @@ async def list_jobs(
     async with aclosing(found):
         async for job in found:
             if len(jobs) == limit or examined == SEARCHED_MAX or size_bytes >= PAGE_BYTES_MAX:
-                return JobPage(jobs, cursor)
+                return JobPage(jobs=jobs, next_cursor=cursor)
             cursor, examined = job.id, examined + 1
             size_bytes += len(job.value or b"")
             if _matches(job, search):
                 jobs.append(job)
             await give_way()
-    return JobPage(jobs, None)
+    return JobPage(jobs=jobs, next_cursor=None)
 
 
 async def describe_job(admin: ShareGroupAdmin, name: str, job_id: str) -> JobDescription | None:
@@ -161,7 +161,7 @@ async def _scheduled_page(
 ) -> JobPage:
     _, partitions = await members_and_partitions(admin, name)
     if all(each.topic != name for each in partitions):
-        return JobPage([], None)
+        return JobPage(jobs=[], next_cursor=None)
     try:
         request = pb.ListScheduledRequest(topic=name, cursor=bytes.fromhex(cursor), limit=limit)
     except ValueError:
@@ -174,7 +174,7 @@ async def _scheduled_page(
         exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=[schedule_id])
         first = (await scheduled_jobs(admin, exact)).jobs
     if len(first) == limit:
-        return JobPage(first, _FIRST_CURSOR)
+        return JobPage(jobs=first, next_cursor=_FIRST_CURSOR)
 
     def is_wanted(job: JobDescription) -> bool:
         return _matches(job, search) and schedule_id_of(job.id) != schedule_id
@@ -185,7 +185,7 @@ async def _scheduled_page(
     if len(matching) > room:  # Only the broker can make the cursor of a shorter page.
         request.limit = matching[room]
         page = await scheduled_jobs(admin, request)
-    return JobPage([*first, *filter(is_wanted, page.jobs)], page.next_cursor)
+    return JobPage(jobs=[*first, *filter(is_wanted, page.jobs)], next_cursor=page.next_cursor)
 
 
 async def scheduled_jobs(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:
@@ -194,19 +194,19 @@ async def scheduled_jobs(admin: ShareGroupAdmin, request: pb.ListScheduledReques
         session_of(admin), lambda to: to.share_groups.ListScheduled, request
     )
     jobs = [_scheduled_job(record) async for record in paced(found.records)]
-    return JobPage(jobs, found.next_cursor.hex() or None)
+    return JobPage(jobs=jobs, next_cursor=found.next_cursor.hex() or None)
 
 
 def _scheduled_job(record: pb.ListScheduledResponse.Scheduled) -> JobDescription:
     return JobDescription(
-        SCHEDULED_PREFIX + quote(record.schedule_id, safe=""),
-        "scheduled",
-        record.key if record.HasField("key") else None,
-        record.value if record.HasField("value") else None,
-        tuple(
+        id=SCHEDULED_PREFIX + quote(record.schedule_id, safe=""),
+        state="scheduled",
+        key=record.key if record.HasField("key") else None,
+        value=record.value if record.HasField("value") else None,
+        headers=tuple(
             (each.key, each.value if each.HasField("value") else None) for each in record.headers
         ),
-        task_call_of(record.value),
+        call=task_call_of(record.value),
         due_ms=record.due_ms,
     )
 
@@ -229,12 +229,12 @@ async def _dead(admin: ShareGroupAdmin, name: str, cursor: str) -> AsyncGenerato
 
 def _dead_job(letter: DeadLetter) -> JobDescription:
     return JobDescription(
-        letter.id,
-        "dead",
-        letter.key,
-        letter.value,
-        letter.headers,
-        task_call_of(letter.value),
+        id=letter.id,
+        state="dead",
+        key=letter.key,
+        value=letter.value,
+        headers=letter.headers,
+        call=task_call_of(letter.value),
         attempts=letter.attempts or 0,
         since_ms=letter.timestamp_ms,
         error=letter.error,
@@ -306,12 +306,12 @@ def _live_job(
     workers: dict[str, str],
 ) -> JobDescription:
     return JobDescription(
-        f"{partition.topic}:{partition.partition}:{record.offset}",
-        state,
-        record.key,
-        record.value,
-        tuple(record.headers),
-        task_call_of(record.value),
+        id=f"{partition.topic}:{partition.partition}:{record.offset}",
+        state=state,
+        key=record.key,
+        value=record.value,
+        headers=tuple(record.headers),
+        call=task_call_of(record.value),
         attempts=its.attempts,
         worker=workers.get(its.member_id, its.member_id),
         since_ms=its.since_ms or record.timestamp_ms,

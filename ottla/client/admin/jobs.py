@@ -24,7 +24,7 @@ from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.v1 import share_groups_pb2 as pb
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class JobCounts:
     """The attempts that ended in one minute."""
 
@@ -105,7 +105,10 @@ class JobAdmin(ShareGroupAdmin):
             for minute in response.minutes:
                 finished, failed = totals.get(minute.start_ms, (0, 0))
                 totals[minute.start_ms] = finished + minute.finished, failed + minute.failed
-        return [JobCounts(start_ms, *counts) for start_ms, counts in sorted(totals.items())]
+        return [
+            JobCounts(start_ms=start_ms, finished=finished, failed=failed)
+            for start_ms, (finished, failed) in sorted(totals.items())
+        ]
 
     async def _change_jobs(self, name: str, ids: Iterable[str], action: pb.JobAction) -> int:
         selected = [ids] if isinstance(ids, str) else list(ids)

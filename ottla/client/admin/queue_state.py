@@ -73,7 +73,7 @@ SCHEDULED_TIMEOUT_S: Final = 2.0
 """The time after which a description leaves out the number of scheduled records."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QueueDescription:
     """A queue, or another share group. The counts are sums over the available partitions."""
 
@@ -216,7 +216,15 @@ async def describe_queue(admin: ShareGroupAdmin, name: str) -> QueueDescription:
             ids = (await pending_letters(admin, LetterTopic(letters, name))).texts()
         except OttlaError as error:
             why_not = str(error)
-    queue = QueueDescription(name, members, partitions, configs, ids, why_not, scheduled)
+    queue = QueueDescription(
+        name=name,
+        members=members,
+        partitions=partitions,
+        configs=configs,
+        dead_letter_ids=ids,
+        dead_letter_error=why_not,
+        scheduled=scheduled,
+    )
     may_be_hidden = not configs and not partitions
     if name not in queue.topics and (name in topics or may_be_hidden):
         try:

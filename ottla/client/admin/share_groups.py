@@ -32,7 +32,7 @@ class ShareGroupAdmin(GroupAdmin):
     """The methods of :class:`ottla.client.Admin` that the functions for queues are built on."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class QueuePartition:
     """The unfinished records of a share group in one partition."""
 
@@ -107,7 +107,10 @@ async def describe_delivery(
         entries, errors = await ask_leaders(leaders, partial(_ask_leader, session, group))
         rows |= {each: _row(entry) for each, entry in entries.items()}
         if not any(error.retriable for error in errors.values()) or not await retries.wait():
-            rows |= {each: QueuePartition(each, error=str(error)) for each, error in errors.items()}
+            rows |= {
+                each: QueuePartition(topic_partition=each, error=str(error))
+                for each, error in errors.items()
+            }
             return [rows[each] for each in sorted(rows)]
         await session.metadata.renew()
 
@@ -126,7 +129,7 @@ async def _ask_leader(
 
 def _row(found: _Entry) -> QueuePartition:
     return QueuePartition(
-        TopicPartition(found.topic, found.partition),
+        topic_partition=TopicPartition(found.topic, found.partition),
         start_offset=found.start_offset,
         waiting=found.waiting,
         locked=found.locked,

@@ -44,7 +44,7 @@ TRANSACTION_TIMEOUT_S: Final = 5.0
 """The time that a list waits for a transaction's coordinator before it shows it as unavailable."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionListing:
     """A transactional id in a list."""
 
@@ -55,7 +55,7 @@ class TransactionListing:
     ``CompleteCommit`` or ``CompleteAbort``, as the last one ended, or ``Empty``."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionDescription:
     """A transactional id, and its transaction if one is open."""
 

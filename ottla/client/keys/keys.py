@@ -304,7 +304,9 @@ class Keys(Generic[Key, Value]):
             request = pb.ListKeysRequest(cursor=cursor, limit=min(limit, LISTED_KEYS_MAX))
             page = await self._run(KeysSession.call, request.cursor.encode(), request)
             if not (cursor := page.cursor or None) or page.keys:
-                return KeyPage([await self._listed_key(each) for each in page.keys], cursor)
+                return KeyPage(
+                    keys=[await self._listed_key(each) for each in page.keys], cursor=cursor
+                )
 
     async def iter_keys(self) -> AsyncIterator[Key]:
         """Yield the keys of all pages of :meth:`list_keys`."""
@@ -461,7 +463,12 @@ class Keys(Generic[Key, Value]):
             self._seen(error.incarnation)
             raise
         seen = self._seen(written.incarnation)
-        return Appended(written.partition, written.first_offset, written.last_offset, seen)
+        return Appended(
+            partition=written.partition,
+            first_offset=written.first_offset,
+            offset=written.last_offset,
+            incarnation=seen,
+        )
 
     def _incarnation(self, given: str | None, offsets: Iterable[int | None]) -> str:
         if given or {ABSENT, None}.issuperset(offsets):
@@ -531,7 +538,16 @@ class Keys(Generic[Key, Value]):
         topic, offset = self._topic, found.offset
         headers = tuple((each.key, _value_in(each)) for each in found.headers)
         key, value = await self._converted(found.key, _value_in(found), headers, partition, offset)
-        return KeyRecord(topic, partition, offset, found.timestamp_ms, key, value, headers, seen)
+        return KeyRecord(
+            topic=topic,
+            partition=partition,
+            offset=offset,
+            timestamp_ms=found.timestamp_ms,
+            key=key,
+            value=value,
+            headers=headers,
+            incarnation=seen,
+        )
 
     async def _listed_key(self, key: bytes) -> Key:
         listed: Key = (await self._converted(key, None, (), None, ABSENT))[0]

@@ -22,7 +22,7 @@ ANY: Final = AnyOffset.ANY
 """The value of ``if_offset`` that writes without a condition."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class KeyRecord(Generic[Key, Value]):
     """One record of a key."""
 
@@ -39,7 +39,7 @@ class KeyRecord(Generic[Key, Value]):
     """Changes when the topic is recreated or restored. Store it wherever you store the offset."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class KeyPage(Generic[Key]):
     """Some of a topic's current keys."""
 
@@ -49,7 +49,7 @@ class KeyPage(Generic[Key]):
     """Pass it for the next page, at any time and in any process; ``None`` after the last page."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Appended:
     """Where the records of an append are committed. Their offsets are consecutive."""
 

@@ -84,7 +84,12 @@ class HttpKeys:
         if response.status == 412:
             raise ConflictError(key=key, offset=int(_CURRENT.search(response.body)[1] or ABSENT))
         body = json.loads(response.body)
-        return Appended(body["partition"], body["offset"], body["offset"], self._incarnation)
+        return Appended(
+            partition=body["partition"],
+            first_offset=body["offset"],
+            offset=body["offset"],
+            incarnation=self._incarnation,
+        )
 
     def _tag(self, offset):
         return f'"{self._incarnation}-{offset}"'

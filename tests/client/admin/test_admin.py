@@ -47,7 +47,9 @@ async def admin(cluster: FakeCluster) -> AsyncIterator[Admin]:
 async def test_topic_is_created_as_asked(cluster: FakeCluster, admin: Admin) -> None:
     created = await admin.create_topics([NewTopic("new", partitions=3)])
 
-    assert created == [CreatedTopic("new", TOPIC_ID, 3, 1)]
+    assert created == [
+        CreatedTopic(name="new", topic_id=TOPIC_ID, partitions=3, replication_factor=1)
+    ]
     assert len(cluster.topics["new"]) == 3
 
 
@@ -70,7 +72,9 @@ async def test_failures_among_several_come_with_what_succeeded(
 
     errors = {name: type(error) for name, error in raised.value.errors.items()}
     assert errors == {"web": TopicAlreadyExistsError, "no/topic": InvalidTopicError}
-    assert raised.value.results == [CreatedTopic("new", TOPIC_ID, 1, 1)]
+    assert raised.value.results == [
+        CreatedTopic(name="new", topic_id=TOPIC_ID, partitions=1, replication_factor=1)
+    ]
     assert "new" in cluster.topics
 
 

@@ -36,8 +36,8 @@ async def test_quorum_is_described_by_the_broker_that_is_named(admin: Admin) -> 
 
     assert (quorum.leader_id, quorum.term, quorum.applied_index) == (1, 7, 42)
     assert quorum.nodes == (
-        QuorumNode(2, is_voter=True, is_connected=False, offered_directory_id=b"new"),
-        QuorumNode(3, is_voter=True, is_connected=True, offered_directory_id=None),
+        QuorumNode(broker_id=2, is_voter=True, is_connected=False, offered_directory_id=b"new"),
+        QuorumNode(broker_id=3, is_voter=True, is_connected=True, offered_directory_id=None),
     )
     assert (await admin.describe_quorum()).leader_id == 1
 

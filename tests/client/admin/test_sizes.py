@@ -41,12 +41,18 @@ class Brokers:
             high_watermark=8,
             compaction=PROGRESS,
         )
-        directory = LogDirectory("/data", None, 0, 0, (hosted,))
-        return BrokerDescription(broker_id or 0, "1", 0, (directory,))
+        directory = LogDirectory(
+            path="/data", error=None, total_bytes=0, usable_bytes=0, partitions=(hosted,)
+        )
+        return BrokerDescription(
+            broker_id=broker_id or 0, version="1", started_at_ms=0, log_directories=(directory,)
+        )
 
 
 def web(*partitions: PartitionDescription) -> TopicDescription:
-    return TopicDescription("web", UUID(int=1), is_internal=False, partitions=partitions)
+    return TopicDescription(
+        name="web", topic_id=UUID(int=1), is_internal=False, partitions=partitions
+    )
 
 
 def unknown(number: int, leader: int) -> PartitionDescription:

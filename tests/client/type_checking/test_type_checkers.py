@@ -102,7 +102,16 @@ def test_subclass_of_a_client_may_name_generic_as_its_first_base(kind):
 
 
 def test_record_can_be_sent_as_a_value_and_read_back():
-    record = client.KeyRecord("orders", 0, 7, 1, "anna", {"total": 3}, (), "first")
+    record = client.KeyRecord(
+        topic="orders",
+        partition=0,
+        offset=7,
+        timestamp_ms=1,
+        key="anna",
+        value={"total": 3},
+        headers=(),
+        incarnation="first",
+    )
 
     assert deserializer_for(client.KeyRecord)(to_bytes("value", record, None)) == record
 

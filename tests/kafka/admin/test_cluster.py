@@ -86,7 +86,11 @@ def hosted(
 
 def with_directory(kafka_server: AdminServer, *, error: StorageError | None = None) -> None:
     parts = [hosted("app", 0), hosted("web", 0), hosted("web", 1, end=7)]
-    kafka_server.hosted.directories = [LogDirectory("/data", error, 1_000, 400, parts)]
+    kafka_server.hosted.directories = [
+        LogDirectory(
+            path="/data", error=error, total_bytes=1_000, usable_bytes=400, partitions=parts
+        )
+    ]
 
 
 async def described(

@@ -152,7 +152,11 @@ class SizeLimits:
         limit_bytes, share_bytes = partition.settings.topic_bytes_max, self.share_bytes(partition)
         if limit_bytes is None or share_bytes is None or self._first_counted(partition) is None:
             return None
-        return SizeLimitStatus(self._meter(partition).used_bytes, share_bytes, limit_bytes)
+        return SizeLimitStatus(
+            used_bytes=self._meter(partition).used_bytes,
+            share_bytes=share_bytes,
+            topic_limit_bytes=limit_bytes,
+        )
 
     # --- Producers ---
 

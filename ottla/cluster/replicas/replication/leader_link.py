@@ -167,9 +167,11 @@ class FollowLink:
         """Why the link has not worked for some time, or not on the replication port."""
         of_link, of_port = self._status.of_link, self._status.of_port
         if of_link.is_lasting and not self._served:
-            return LinkFailure(self.leader, of_link.reason, stops_replication=True)
+            return LinkFailure(leader_id=self.leader, reason=of_link.reason, stops_replication=True)
         if of_port.is_lasting:
-            return LinkFailure(self.leader, of_port.reason, stops_replication=False)
+            return LinkFailure(
+                leader_id=self.leader, reason=of_port.reason, stops_replication=False
+            )
         return None
 
     def add(self, following: Following) -> None:

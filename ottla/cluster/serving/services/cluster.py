@@ -151,12 +151,17 @@ class BrokerClusterService:
         self, *, with_partitions: bool = True, only: Collection[TopicPartition] | None = None
     ) -> BrokerDescription:
         registered = self.image.brokers.get(self._broker_id)
+        directories = await self._hosted.describe_log_directories(
+            with_partitions=with_partitions, only=only
+        )
+        produced_bytes, fetched_bytes = self._hosted.transferred()
         return BrokerDescription(
-            self._broker_id,
-            self._version,
-            self._started_at_ms,
-            await self._hosted.describe_log_directories(with_partitions=with_partitions, only=only),
-            *self._hosted.transferred(),
+            broker_id=self._broker_id,
+            version=self._version,
+            started_at_ms=self._started_at_ms,
+            log_directories=directories,
+            produced_bytes=produced_bytes,
+            fetched_bytes=fetched_bytes,
             load=None if self._load is None else await self._load(),
             producers=self._hosted.producers.describe(),
             coordinator_memory_ratio=self._coordinator_memory_ratio(),

@@ -237,4 +237,6 @@ async def test_status_follows_deletions_without_a_producer(world):
 
     await world.maintenance.run_due()
 
-    assert status(world) == SizeLimitStatus(SIZE, 4 * SIZE, 4 * SIZE)
+    assert status(world) == SizeLimitStatus(
+        used_bytes=SIZE, share_bytes=4 * SIZE, topic_limit_bytes=4 * SIZE
+    )

@@ -158,7 +158,9 @@ async def test_failure_is_reported_once_it_lasts_and_until_the_leader_responds(f
     await let_pass(1)
 
     assert reports[:2] == [(), ()]
-    assert reports[-1] == (LinkFailure(OTHER, "HTTP status 503", stops_replication=True),)
+    assert reports[-1] == (
+        LinkFailure(leader_id=OTHER, reason="HTTP status 503", stops_replication=True),
+    )
     assert follower.fetcher.link_failures() == ()
 
 

@@ -213,7 +213,13 @@ async def test_broker_says_who_it_is(world: World) -> None:
 
 
 async def test_broker_describes_its_directories_the_failed_ones_too(world: World) -> None:
-    failed = LogDirectory("/data", StorageError("the disk failed"), 100, 10, [])
+    failed = LogDirectory(
+        path="/data",
+        error=StorageError("the disk failed"),
+        total_bytes=100,
+        usable_bytes=10,
+        partitions=[],
+    )
     world.hosted.directories.append(failed)
 
     assert list((await world.service.describe_broker()).log_directories) == [failed]

@@ -511,7 +511,13 @@ async def test_figures_are_given_for_the_partitions_that_this_broker_leads(world
     await world.create("web")
     led = TopicPartition("web", 1)
     world.hosted.led[led] = HostedPartition(
-        led, 1000, 2, Offset(5), Offset(30), Offset(25), Offset(20)
+        topic_partition=led,
+        size_bytes=1000,
+        segments=2,
+        log_start_offset=Offset(5),
+        log_end_offset=Offset(30),
+        durable_end_offset=Offset(25),
+        high_watermark=Offset(20),
     )
 
     ((_, topic),) = world.service.describe_topics(["web"], include_internal=False)
