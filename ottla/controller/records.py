@@ -37,6 +37,7 @@ from ottla.model.ids import (
 from ottla.model.image import (
     BrokerImage,
     BrokerListener,
+    Growth,
     GrpcEndpoint,
     PartitionImage,
     QuotaEntity,
@@ -234,6 +235,11 @@ def group_config_changed(group_id: str, key: str, value: str | None) -> pb.Metad
     return pb.MetadataRecord(
         group_config_changed=pb.GroupConfigChanged(group_id=group_id, key=key, value=value)
     )
+
+
+def topic_grown(topic_id: TopicId, growth: Growth) -> pb.MetadataRecord:
+    """Return the record that notes an addition of partitions."""
+    return pb.MetadataRecord(topic_grown=pb.TopicGrown(topic_id=topic_id.bytes, **asdict(growth)))
 
 
 def topic_created(name: str, topic_id: TopicId) -> pb.MetadataRecord:

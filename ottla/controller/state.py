@@ -51,6 +51,7 @@ from ottla.model.ids import (
 from ottla.model.image import (
     BrokerImage,
     ClusterImage,
+    Growth,
     PartitionImage,
     QuotaEntity,
     TopicImage,
@@ -60,6 +61,9 @@ from ottla.model.replacing import replace
 from ottla.model.shared_map import with_changes
 from ottla.model.users import ScramCredential, UserMechanism
 from ottla.v1 import metadata_record_pb2 as pb
+
+GROWTHS_MAX: Final = 4
+"""The additions of partitions that a topic remembers. A numbered write is planned for each."""
 
 SUPPORTED_FEATURES: Final[Mapping[str, int]] = {METADATA_FEATURE: LATEST_LEVEL}
 """The features that this version knows, each with the highest level it can read and write."""
@@ -95,6 +99,7 @@ class _TopicDraft(Struct):
     name: str
     partitions: list[PartitionImage]
     configs: dict[str, str]
+    growths: tuple[Growth, ...] = ()
 
 
 class Replay:
@@ -346,6 +351,12 @@ class Replay:
         self._drafts[topic_id] = _TopicDraft(record.name, [], {})
         self._created.add(record.name)
 
+    def _topic_grown(self, whole: pb.MetadataRecord) -> None:
+        record = whole.topic_grown
+        draft = self._draft(record.topic_id)
+        growth = Growth(earlier_count=record.earlier_count, at_ms=record.at_ms)
+        draft.growths = (*draft.growths, growth)[-GROWTHS_MAX:]
+
     def _partition_changed(self, whole: pb.MetadataRecord) -> None:
         record = whole.partition_changed
         partitions = self._draft(record.topic_id).partitions
@@ -433,7 +444,9 @@ class Replay:
             assert topic_id not in self._deleted, topic_id
             assert topic_id in self._image.topic_names, topic_id
             topic = self._image.topics[self._image.topic_names[topic_id]]
-            draft = _TopicDraft(topic.name, list(topic.partitions), dict(topic.configs))
+            draft = _TopicDraft(
+                topic.name, list(topic.partitions), dict(topic.configs), topic.growths
+            )
             self._drafts[topic_id] = draft
         return draft
 
@@ -457,6 +470,7 @@ class Replay:
                 name=draft.name,
                 partitions=tuple(draft.partitions),
                 configs=draft.configs,
+                growths=draft.growths,
             )
         return (
             with_changes(self._image.topics, topics),
@@ -486,6 +500,7 @@ class Replay:
         "acl_changed": _acl_changed,
         "scram_credential_changed": _scram_credential_changed,
         "topic_created": _topic_created,
+        "topic_grown": _topic_grown,
         "partition_changed": _partition_changed,
         "topic_config_changed": _topic_config_changed,
         "topic_deleted": _topic_deleted,

@@ -104,7 +104,7 @@ class PublishQuery(WriteQuery, kw_only=True, forbid_unknown_fields=True):
 
     partition: Annotated[Int32 | UnsetType, described("Overrides the choice by key.")] = UNSET
     partition_count: Annotated[
-        Int32, described("From the last response, so that a repeat chooses the same partitions.")
+        Int32, described("Choose among this many partitions; 0 means all.")
     ] = 0
 
 

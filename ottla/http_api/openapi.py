@@ -15,6 +15,7 @@ from ottla.http.cross_site import CLIENT_ID_HEADER
 from ottla.http.errors import JSON
 from ottla.http.events import EVENT_STREAM
 from ottla.http_api import messages
+from ottla.http_api.idempotency import IDEMPOTENCY_KEY_HEADER
 from ottla.http_api.keys import messages as keys
 from ottla.http_api.publishing import NDJSON
 
@@ -92,6 +93,9 @@ _CLIENT_ID: Final = _header(
     CLIENT_ID_HEADER,
     "The client id for quotas. Programs other than browsers must send it to read with a group.",
 )
+_IDEMPOTENCY_KEY: Final = _header(
+    IDEMPOTENCY_KEY_HEADER, "A unique value, with which a repeat of the request is stored once."
+)
 _CONDITIONAL: Final = (
     _CLIENT_ID,
     _header("If-Match", "ETags, one of which the key must have; `*`: the key must exist."),
@@ -109,14 +113,14 @@ _OPERATIONS: Final = {
     "http.Publish": _Operation(
         summary="Append the body as one record, or each line of NDJSON as one",
         query=messages.RecordQuery,
-        headers=[_CLIENT_ID],
+        headers=[_CLIENT_ID, _IDEMPOTENCY_KEY],
         body={**_VALUE, NDJSON: _TEXT},
         response=_json(messages.PublishResponse),
     ),
     "http.PublishBatch": _Operation(
         summary="Append records that each have their own key and headers",
         query=messages.PublishQuery,
-        headers=[_CLIENT_ID],
+        headers=[_CLIENT_ID, _IDEMPOTENCY_KEY],
         body=_json(messages.Batch),
         response=_json(messages.PublishResponse),
     ),
@@ -145,7 +149,7 @@ _OPERATIONS: Final = {
     "http.PutKey": _Operation(
         summary="Append the body as the value of a key",
         query=keys.KeyWriteQuery,
-        headers=_CONDITIONAL,
+        headers=[*_CONDITIONAL, _IDEMPOTENCY_KEY],
         body=_VALUE,
         response=_json(keys.KeyWritten),
         statuses=("200", "201"),
@@ -154,7 +158,7 @@ _OPERATIONS: Final = {
     "http.DeleteKey": _Operation(
         summary="Append a tombstone for a key",
         query=keys.KeyWriteQuery,
-        headers=_CONDITIONAL,
+        headers=[*_CONDITIONAL, _IDEMPOTENCY_KEY],
         response=_json(keys.KeyWritten),
     ),
     "http.GetKeyHistory": _Operation(

@@ -14,6 +14,7 @@ from ottla.http.api import Session
 from ottla.http.errors import JSON, HttpRequestError
 from ottla.http.request import Request
 from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
+from ottla.http_api.idempotency import numbered
 from ottla.http_api.messages import (
     ContractOf,
     PublishedRecord,
@@ -130,17 +131,18 @@ class Publishing:
     async def _append(
         self, request: Request, topic: str, records: Iterable[RecordToPublish], query: PublishQuery
     ) -> None:
-        published = await self._service().publish(
-            Publication(
-                topic,
-                records,
-                publisher=query.publisher,
-                sequence=query.sequence,
-                timeout_ms=query.timeout_ms,
-                partition=None if query.partition is UNSET else query.partition,
-                partition_count=query.partition_count,
+        with numbered(request, query) as (publisher, sequence):
+            published = await self._service().publish(
+                Publication(
+                    topic,
+                    records,
+                    publisher=publisher,
+                    sequence=sequence,
+                    timeout_ms=query.timeout_ms,
+                    partition=None if query.partition is UNSET else query.partition,
+                    partition_count=query.partition_count,
+                )
             )
-        )
         positions = [PublishedRecord(*position) for position in published.positions]
         response = PublishResponse(positions, published.partition_count)
         await request.respond(200, msgspec.json.encode(response) + b"\n")

@@ -232,6 +232,14 @@ DEFAULT_ENTITY: Final = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Growth:
+    """An addition of partitions to a topic."""
+
+    earlier_count: int
+    at_ms: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TopicImage:
     """One topic with its partitions and the settings that differ from the defaults."""
 
@@ -240,6 +248,8 @@ class TopicImage:
     partitions: tuple[PartitionImage, ...]
     """The topic's partitions, indexed by their numbers."""
     configs: Mapping[str, str]
+    growths: tuple[Growth, ...] = ()
+    """The last few, oldest first, by which a repeated write finds its first attempt."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,7 +16,7 @@ _sym_db = _symbol_database.Default()
 from ottla.v1 import types_pb2 as ottla_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19ottla/v1/forwarding.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\xf5\x01\n\x0e\x46orwardRequest\x12*\n\x04runs\x18\x01 \x03(\x0b\x32\x1c.ottla.v1.ForwardRequest.Run\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x1a\xa3\x01\n\x03Run\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x10\n\x08topic_id\x18\x04 \x01(\x0c\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x06 \x03(\x0c\x12\x14\n\x0cuses_reserve\x18\x08 \x01(\x08\x12\x15\n\rerasure_count\x18\t \x01(\rJ\x04\x08\x07\x10\x08\"\xa5\x02\n\x0f\x46orwardResponse\x12+\n\x04runs\x18\x01 \x03(\x0b\x32\x1d.ottla.v1.ForwardResponse.Run\x1a\x9a\x01\n\x06Result\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x13\n\x0b\x62\x61se_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x1a\n\x12log_append_time_ms\x18\x04 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x05 \x01(\x03\x12\x11\n\tis_repeat\x18\x06 \x01(\x08\x1aH\n\x03Run\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12\x31\n\x07results\x18\x02 \x03(\x0b\x32 .ottla.v1.ForwardResponse.Result2P\n\nForwarding\x12\x42\n\x07\x46orward\x12\x18.ottla.v1.ForwardRequest\x1a\x19.ottla.v1.ForwardResponse(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19ottla/v1/forwarding.proto\x12\x08ottla.v1\x1a\x14ottla/v1/types.proto\"\x87\x02\n\x0e\x46orwardRequest\x12*\n\x04runs\x18\x01 \x03(\x0b\x32\x1c.ottla.v1.ForwardRequest.Run\x12\x11\n\tbroker_id\x18\x02 \x01(\x05\x1a\xb5\x01\n\x03Run\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12\r\n\x05topic\x18\x02 \x01(\t\x12\x11\n\tpartition\x18\x03 \x01(\x05\x12\x10\n\x08topic_id\x18\x04 \x01(\x0c\x12\x14\n\x0cleader_epoch\x18\x05 \x01(\x05\x12\x0f\n\x07\x62\x61tches\x18\x06 \x03(\x0c\x12\x14\n\x0cuses_reserve\x18\x08 \x01(\x08\x12\x15\n\rerasure_count\x18\t \x01(\r\x12\x10\n\x08is_probe\x18\n \x01(\x08J\x04\x08\x07\x10\x08\"\xa5\x02\n\x0f\x46orwardResponse\x12+\n\x04runs\x18\x01 \x03(\x0b\x32\x1d.ottla.v1.ForwardResponse.Run\x1a\x9a\x01\n\x06Result\x12\x1e\n\x05\x65rror\x18\x01 \x01(\x0b\x32\x0f.ottla.v1.Error\x12\x13\n\x0b\x62\x61se_offset\x18\x02 \x01(\x03\x12\x12\n\nend_offset\x18\x03 \x01(\x03\x12\x1a\n\x12log_append_time_ms\x18\x04 \x01(\x03\x12\x18\n\x10log_start_offset\x18\x05 \x01(\x03\x12\x11\n\tis_repeat\x18\x06 \x01(\x08\x1aH\n\x03Run\x12\x0e\n\x06number\x18\x01 \x01(\x03\x12\x31\n\x07results\x18\x02 \x03(\x0b\x32 .ottla.v1.ForwardResponse.Result2P\n\nForwarding\x12\x42\n\x07\x46orward\x12\x18.ottla.v1.ForwardRequest\x1a\x19.ottla.v1.ForwardResponse(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -24,15 +24,15 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'ottla.v1.forwarding_pb2', _
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_FORWARDREQUEST']._serialized_start=62
-  _globals['_FORWARDREQUEST']._serialized_end=307
+  _globals['_FORWARDREQUEST']._serialized_end=325
   _globals['_FORWARDREQUEST_RUN']._serialized_start=144
-  _globals['_FORWARDREQUEST_RUN']._serialized_end=307
-  _globals['_FORWARDRESPONSE']._serialized_start=310
-  _globals['_FORWARDRESPONSE']._serialized_end=603
-  _globals['_FORWARDRESPONSE_RESULT']._serialized_start=375
-  _globals['_FORWARDRESPONSE_RESULT']._serialized_end=529
-  _globals['_FORWARDRESPONSE_RUN']._serialized_start=531
-  _globals['_FORWARDRESPONSE_RUN']._serialized_end=603
-  _globals['_FORWARDING']._serialized_start=605
-  _globals['_FORWARDING']._serialized_end=685
+  _globals['_FORWARDREQUEST_RUN']._serialized_end=325
+  _globals['_FORWARDRESPONSE']._serialized_start=328
+  _globals['_FORWARDRESPONSE']._serialized_end=621
+  _globals['_FORWARDRESPONSE_RESULT']._serialized_start=393
+  _globals['_FORWARDRESPONSE_RESULT']._serialized_end=547
+  _globals['_FORWARDRESPONSE_RUN']._serialized_start=549
+  _globals['_FORWARDRESPONSE_RUN']._serialized_end=621
+  _globals['_FORWARDING']._serialized_start=623
+  _globals['_FORWARDING']._serialized_end=703
 # @@protoc_insertion_point(module_scope)

@@ -10,7 +10,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 class ForwardRequest(_message.Message):
     __slots__ = ("runs", "broker_id")
     class Run(_message.Message):
-        __slots__ = ("number", "topic", "partition", "topic_id", "leader_epoch", "batches", "uses_reserve", "erasure_count")
+        __slots__ = ("number", "topic", "partition", "topic_id", "leader_epoch", "batches", "uses_reserve", "erasure_count", "is_probe")
         NUMBER_FIELD_NUMBER: _ClassVar[int]
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -19,6 +19,7 @@ class ForwardRequest(_message.Message):
         BATCHES_FIELD_NUMBER: _ClassVar[int]
         USES_RESERVE_FIELD_NUMBER: _ClassVar[int]
         ERASURE_COUNT_FIELD_NUMBER: _ClassVar[int]
+        IS_PROBE_FIELD_NUMBER: _ClassVar[int]
         number: int
         topic: str
         partition: int
@@ -27,7 +28,8 @@ class ForwardRequest(_message.Message):
         batches: _containers.RepeatedScalarFieldContainer[bytes]
         uses_reserve: bool
         erasure_count: int
-        def __init__(self, number: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., batches: _Optional[_Iterable[bytes]] = ..., uses_reserve: _Optional[bool] = ..., erasure_count: _Optional[int] = ...) -> None: ...
+        is_probe: bool
+        def __init__(self, number: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., batches: _Optional[_Iterable[bytes]] = ..., uses_reserve: _Optional[bool] = ..., erasure_count: _Optional[int] = ..., is_probe: _Optional[bool] = ...) -> None: ...
     RUNS_FIELD_NUMBER: _ClassVar[int]
     BROKER_ID_FIELD_NUMBER: _ClassVar[int]
     runs: _containers.RepeatedCompositeFieldContainer[ForwardRequest.Run]

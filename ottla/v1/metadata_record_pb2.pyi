@@ -43,7 +43,7 @@ class MetadataAnswer(_message.Message):
     def __init__(self, outcome: _Optional[_Union[MetadataAnswer.Outcome, str]] = ..., version: _Optional[int] = ..., metadata_offset: _Optional[int] = ...) -> None: ...
 
 class MetadataRecord(_message.Message):
-    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed", "erasure_recorded", "copy_reported", "copy_forgotten")
+    __slots__ = ("controller_elected", "broker_registered", "broker_fencing_changed", "topic_created", "partition_changed", "topic_deleted", "topic_config_changed", "producer_ids_allocated", "feature_level", "cluster_created", "voter_admitted", "broker_shutting_down", "broker_draining_changed", "broker_unregistered", "broker_config_changed", "client_quota_changed", "move_goal_changed", "broker_demotion_changed", "server_plan_recorded", "topic_grown", "group_config_changed", "acl_changed", "scram_credential_changed", "data_protection_changed", "schema_added", "schema_retired", "schema_version_changed", "schema_settings_changed", "schema_ids_changed", "voters_changed", "archive_changed", "cluster_archive_changed", "erasure_recorded", "copy_reported", "copy_forgotten")
     CONTROLLER_ELECTED_FIELD_NUMBER: _ClassVar[int]
     BROKER_REGISTERED_FIELD_NUMBER: _ClassVar[int]
     BROKER_FENCING_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -63,6 +63,7 @@ class MetadataRecord(_message.Message):
     MOVE_GOAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     BROKER_DEMOTION_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SERVER_PLAN_RECORDED_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_GROWN_FIELD_NUMBER: _ClassVar[int]
     GROUP_CONFIG_CHANGED_FIELD_NUMBER: _ClassVar[int]
     ACL_CHANGED_FIELD_NUMBER: _ClassVar[int]
     SCRAM_CREDENTIAL_CHANGED_FIELD_NUMBER: _ClassVar[int]
@@ -97,6 +98,7 @@ class MetadataRecord(_message.Message):
     move_goal_changed: MoveGoalChanged
     broker_demotion_changed: BrokerDemotionChanged
     server_plan_recorded: ServerPlanRecorded
+    topic_grown: TopicGrown
     group_config_changed: GroupConfigChanged
     acl_changed: AclChanged
     scram_credential_changed: ScramCredentialChanged
@@ -112,7 +114,7 @@ class MetadataRecord(_message.Message):
     erasure_recorded: ErasureRecorded
     copy_reported: CopyReported
     copy_forgotten: CopyForgotten
-    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ..., erasure_recorded: _Optional[_Union[ErasureRecorded, _Mapping]] = ..., copy_reported: _Optional[_Union[CopyReported, _Mapping]] = ..., copy_forgotten: _Optional[_Union[CopyForgotten, _Mapping]] = ...) -> None: ...
+    def __init__(self, controller_elected: _Optional[_Union[ControllerElected, _Mapping]] = ..., broker_registered: _Optional[_Union[BrokerRegistered, _Mapping]] = ..., broker_fencing_changed: _Optional[_Union[BrokerFencingChanged, _Mapping]] = ..., topic_created: _Optional[_Union[TopicCreated, _Mapping]] = ..., partition_changed: _Optional[_Union[PartitionChanged, _Mapping]] = ..., topic_deleted: _Optional[_Union[TopicDeleted, _Mapping]] = ..., topic_config_changed: _Optional[_Union[TopicConfigChanged, _Mapping]] = ..., producer_ids_allocated: _Optional[_Union[ProducerIdsAllocated, _Mapping]] = ..., feature_level: _Optional[_Union[FeatureLevel, _Mapping]] = ..., cluster_created: _Optional[_Union[ClusterCreated, _Mapping]] = ..., voter_admitted: _Optional[_Union[VoterAdmitted, _Mapping]] = ..., broker_shutting_down: _Optional[_Union[BrokerShuttingDown, _Mapping]] = ..., broker_draining_changed: _Optional[_Union[BrokerDrainingChanged, _Mapping]] = ..., broker_unregistered: _Optional[_Union[BrokerUnregistered, _Mapping]] = ..., broker_config_changed: _Optional[_Union[BrokerConfigChanged, _Mapping]] = ..., client_quota_changed: _Optional[_Union[ClientQuotaChanged, _Mapping]] = ..., move_goal_changed: _Optional[_Union[MoveGoalChanged, _Mapping]] = ..., broker_demotion_changed: _Optional[_Union[BrokerDemotionChanged, _Mapping]] = ..., server_plan_recorded: _Optional[_Union[ServerPlanRecorded, _Mapping]] = ..., topic_grown: _Optional[_Union[TopicGrown, _Mapping]] = ..., group_config_changed: _Optional[_Union[GroupConfigChanged, _Mapping]] = ..., acl_changed: _Optional[_Union[AclChanged, _Mapping]] = ..., scram_credential_changed: _Optional[_Union[ScramCredentialChanged, _Mapping]] = ..., data_protection_changed: _Optional[_Union[DataProtectionChanged, _Mapping]] = ..., schema_added: _Optional[_Union[SchemaAdded, _Mapping]] = ..., schema_retired: _Optional[_Union[SchemaRetired, _Mapping]] = ..., schema_version_changed: _Optional[_Union[SchemaVersionChanged, _Mapping]] = ..., schema_settings_changed: _Optional[_Union[SchemaSettingsChanged, _Mapping]] = ..., schema_ids_changed: _Optional[_Union[SchemaIdsChanged, _Mapping]] = ..., voters_changed: _Optional[_Union[VotersChanged, _Mapping]] = ..., archive_changed: _Optional[_Union[ArchiveChanged, _Mapping]] = ..., cluster_archive_changed: _Optional[_Union[ClusterArchiveChanged, _Mapping]] = ..., erasure_recorded: _Optional[_Union[ErasureRecorded, _Mapping]] = ..., copy_reported: _Optional[_Union[CopyReported, _Mapping]] = ..., copy_forgotten: _Optional[_Union[CopyForgotten, _Mapping]] = ...) -> None: ...
 
 class ControllerElected(_message.Message):
     __slots__ = ("broker_id", "controller_epoch")
@@ -204,6 +206,16 @@ class TopicCreated(_message.Message):
     name: str
     topic_id: bytes
     def __init__(self, name: _Optional[str] = ..., topic_id: _Optional[bytes] = ...) -> None: ...
+
+class TopicGrown(_message.Message):
+    __slots__ = ("topic_id", "earlier_count", "at_ms")
+    TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    AT_MS_FIELD_NUMBER: _ClassVar[int]
+    topic_id: bytes
+    earlier_count: int
+    at_ms: int
+    def __init__(self, topic_id: _Optional[bytes] = ..., earlier_count: _Optional[int] = ..., at_ms: _Optional[int] = ...) -> None: ...
 
 class PartitionChanged(_message.Message):
     __slots__ = ("topic_id", "partition", "replicas", "in_sync_replicas", "eligible_leader_replicas", "leader", "leader_epoch", "partition_epoch", "adding_replicas", "removing_replicas", "unclean_epoch", "uncounted_holders", "deleted_before", "creation_number", "indexing_replicas")

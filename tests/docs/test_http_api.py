@@ -16,6 +16,7 @@ EXPECTED = [
     r'"offset":0.*\n.*"value":\{"id": 1\}',
     r'(\{"records":\[\{"partition".*\n){3}',
     r'"offset":3.*"offset":4',
+    r'"offset":5',
     r'"offset":3',
     r'\A\{"records":\[[^\]]*"value":\{"id": 2\}',
     r'(?s)event: subscribed\n.*\nid: \S+\ndata: [^\n]*"value":\{"id": 4\}',

@@ -129,6 +129,14 @@ async def test_numbered_repeat_gets_its_first_response(api, key, method, match):
     assert len(values(await api.ok("GET", f"{key}/history"))) == 2
 
 
+async def test_repeat_with_an_idempotency_key_gets_its_first_response(api, key):
+    headers = {"if_match": await put(api, key), "idempotency_key": key}
+
+    first = await api.ok("PUT", key, b"2", **headers)
+
+    assert await api.ok("PUT", key, b"2", **headers) == first
+
+
 @pytest.mark.parametrize(("match", "winners"), [("{}", 1), ('{}, "x"', 1), ("*", 5)])
 async def test_concurrent_writers_pass_only_while_the_condition_holds(api, key, match, winners):
     match = match.format(await put(api, key))

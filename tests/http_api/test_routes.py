@@ -51,6 +51,15 @@ async def test_numbered_request_is_stored_once(api):
     assert (await api.request("POST", path, 22)).status == 409
 
 
+async def test_request_with_an_idempotency_key_is_stored_once(api):
+    path = f"{await api.topic(partitions=3)}/records"
+    first, repeat, other = [await api.ok("POST", path, 1, idempotency_key=key) for key in "aab"]
+
+    assert first["records"] == repeat["records"] != other["records"]
+    assert (await api.request("POST", path, 22, idempotency_key="a")).status == 422
+    assert (await api.request("POST", path, 1, idempotency_key='""')).status == 400
+
+
 async def test_poll_continues_from_its_position_and_waits_for_the_next_record(api):
     topic = await api.topic(1, 2)
     first = await api.ok("GET", f"{topic}/records?max_records=1")

@@ -125,6 +125,7 @@ class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
                 batches=run.batches,
                 uses_reserve=run.uses_reserve,
                 erasure_count=run.erasure_count,
+                is_probe=run.is_probe,
             )
         return request
 
@@ -208,4 +209,6 @@ def _run(run: pb.ForwardRequest.Run) -> Run:
         raise InvalidRequestError("specify each topic by its 16-byte id") from None
     name = TopicPartition(run.topic, run.partition)
     epoch = LeaderEpoch(run.leader_epoch)
-    return Run(name, topic_id, epoch, list(run.batches), run.uses_reserve, run.erasure_count)
+    return Run(
+        name, topic_id, epoch, list(run.batches), run.uses_reserve, run.erasure_count, run.is_probe
+    )

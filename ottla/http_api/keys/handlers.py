@@ -25,6 +25,7 @@ from ottla.http.preconditions import ANY_TAG, preconditions_of
 from ottla.http.request import SMALL_BODY_BYTES, Request
 from ottla.http_api.decoding import check_json, decode_query, headers_and_timestamp
 from ottla.http_api.encoding import media_type_of, received_records
+from ottla.http_api.idempotency import numbered
 from ottla.http_api.keys.conditions import append_if, failed_precondition, read_changed, tag_of
 from ottla.http_api.keys.messages import (
     HistoryPage,
@@ -194,9 +195,10 @@ class KeyHandlers:
         )
         (record,) = await self._encoded(Operation.WRITE, topic, [record], query)
         assert record.key is not None
-        append = KeyAppend([record], publisher=query.publisher, sequence=query.sequence)
         at = KeyTopic(topic, "", query.timeout_ms)
-        done = await append_if(self._service(), at, record.key, append, wanted)
+        with numbered(request, query) as (publisher, sequence):
+            append = KeyAppend([record], publisher=publisher, sequence=sequence)
+            done = await append_if(self._service(), at, record.key, append, wanted)
         if value is None:
             await request.respond(200, _line(KeyWritten(done.partition, done.last_offset)))
             return

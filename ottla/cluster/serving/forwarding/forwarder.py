@@ -146,10 +146,16 @@ class BrokerForwarder:
         request: PendingChunks[Any],
         *,
         left_ms: int,
+        is_probe: bool = False,
     ) -> None:
-        """Queue the chunks of a request, whose memory the caller bounds."""
+        """Queue the chunks of a request, whose memory the caller bounds; see :class:`Run`."""
         destinations = [
-            Destination(TopicPartition(topic, chunk.partition), topic_id, uses_reserve=False)
+            Destination(
+                TopicPartition(topic, chunk.partition),
+                topic_id,
+                uses_reserve=False,
+                is_probe=is_probe,
+            )
             for chunk in chunks
         ]
         self._queue(destinations, chunks, request, left_ms)
@@ -227,9 +233,9 @@ class BrokerForwarder:
         if leader == NO_BROKER or not batches:
             queue.settle([LeaderNotAvailableError("it has no leader")] * len(batches))
         else:
-            name, topic_id, uses_reserve = queue.destination
+            name, topic_id, uses_reserve, is_probe = queue.destination
             erasure_count = queue.erasure_count if uses_reserve else 0
-            run = Run(name, topic_id, epoch, batches, uses_reserve, erasure_count)
+            run = Run(name, topic_id, epoch, batches, uses_reserve, erasure_count, is_probe)
             began_ms = self._clock.now_ms()
             queue.settle(await self._leader_at(leader).append(run))
             self._flights.responded(leader, (self._clock.now_ms() - began_ms) / 1000)

@@ -22,7 +22,7 @@ from ottla.cluster.api.services import (
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
-from ottla.cluster.serving.forwarding.repeats import confirm_repeat
+from ottla.cluster.serving.forwarding.repeats import confirm_repeat, find_first_attempt
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
 from ottla.record.batch import RecordBatch
@@ -45,6 +45,8 @@ class Run(Struct, frozen=True):
     """See :attr:`PartitionToAppend.uses_reserve`."""
     erasure_count: int = 0
     """With ``uses_reserve``, how many erasures the sender knew when it built the oldest batch."""
+    is_probe: bool = False
+    """Nothing is appended. The results are those of :func:`find_first_attempt`."""
 
 
 class Leader(Protocol):
@@ -84,6 +86,8 @@ class LocalLeader:
         self._produce = produce
 
     async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
+        if run.is_probe:
+            return [await self._probe(run, batch) for batch in run.batches]
         if run.uses_reserve:
             await self._gate.expire()
         begun: list[Result[PendingProduce]] = []
@@ -100,6 +104,15 @@ class LocalLeader:
             each if isinstance(each, OttlaError) else await self._result(run, batch, each)
             for batch, each in zip(run.batches, begun, strict=True)
         ]
+
+    async def _probe(self, run: Run, batch: bytes) -> Result[PartitionAppended]:
+        try:
+            partition = addressed_partition(
+                self._partitions, run.topic_partition, run.topic_id, run.leader_epoch
+            )
+            return await find_first_attempt(partition, RecordBatch.at(batch), self._readers)
+        except OttlaError as error:
+            return error.with_traceback(None)
 
     async def _result(
         self, run: Run, batch: bytes, pending: PendingProduce

@@ -41,6 +41,7 @@ class Destination(NamedTuple):
     name: TopicPartition
     topic_id: TopicId
     uses_reserve: bool
+    is_probe: bool = False
 
 
 class _Queued(Struct):

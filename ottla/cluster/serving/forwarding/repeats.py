@@ -9,20 +9,41 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import Executor
+from contextlib import suppress
 
+from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,
     OutOfOrderSequenceError,
 )
-from ottla.model.ids import Offset
+from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset
 from ottla.model.publishers import number_of
 from ottla.record.batch import RecordBatch
 from ottla.record.records import iterate_records
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
+
+
+async def find_first_attempt(
+    partition: Partition, sent: RecordBatch, readers: Executor
+) -> PartitionAppended:
+    """Return the offsets of the publisher's batch with this number and size, or ``NO_OFFSET``.
+
+    ``is_repeat`` says whether it also has the same records. Raises the transient errors of
+    :func:`confirm_repeat`.
+    """
+    first, is_same = range(NO_OFFSET, NO_OFFSET), False
+    with suppress(OutOfOrderSequenceError):
+        if (found := partition.log.producer_states.check(sent.header)) is not None:
+            first = range(found.base_offset, found.last_offset + 1)
+            await confirm_repeat(partition, sent, first, readers)
+            is_same = True
+    return PartitionAppended(
+        Offset(first.start), Offset(first.stop), NO_TIMESTAMP_MS, partition.start_offset, is_same
+    )
 
 
 async def confirm_repeat(

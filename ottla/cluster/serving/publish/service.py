@@ -4,6 +4,7 @@ An unnumbered request shares batches with others
 (:mod:`ottla.cluster.serving.forwarding.partition_queue`). A numbered one gets its own batch in each
 partition, which depends only on the request. So a repeat at any broker builds the same batches, and
 each leader recognises those that it already has (:mod:`ottla.cluster.serving.forwarding.repeats`).
+:mod:`ottla.cluster.serving.publish.growth` keeps that true after partitions were added.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import islice
+from itertools import islice, tee
 from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import CALLER
@@ -24,6 +25,7 @@ from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, Metadat
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.forwarding.partition_queue import builder_for
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
+from ottla.cluster.serving.publish.growth import FirstAttempts
 from ottla.cluster.serving.publish.memory import PublishMemory
 from ottla.cluster.serving.publish.plan import Plan, check_fields, choose_keyless_partition
 from ottla.cluster.serving.publish.stream import BrokerPublishStream, Prepared
@@ -32,9 +34,10 @@ from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import caller_names, wait_to_write
 from ottla.model import dead_letters
 from ottla.model.contract import Contract, NewKey
-from ottla.model.errors import InvalidRequestError, RequestTimedOutError
+from ottla.model.errors import InvalidRequestError, MessageTooLargeError, RequestTimedOutError
 from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
+from ottla.model.replacing import replace
 from ottla.record.compression import Codec
 from ottla.record.key_hash import Placement, placement_for
 from ottla.runtime.busy_time import measured
@@ -94,6 +97,7 @@ class BrokerPublishService:
         self._count_publisher = count_publisher
         self._catch_up = catch_up
         self._forwarder = forwarder
+        self._first_attempts = FirstAttempts(forwarder)
         self._quotas = quotas
         self._clock = clock
         self._large = asyncio.Semaphore(LARGE_REQUESTS_MAX)
@@ -143,6 +147,43 @@ class BrokerPublishService:
         if publication.json_parts and (contract.key_schema_id or contract.value_schema_id):
             given = await self._encoded(publication, contract)
         plan, records = Plan(publication, topic, settings, self._clock), iter(given)
+        is_open = publication.partition is None and not publication.partition_count
+        if topic.growths and publication.publisher and is_open:
+            return await self._as_first_attempt(publication, plan, records, deadline)
+        return await self._fill(publication, plan, records, deadline)
+
+    async def _as_first_attempt(
+        self,
+        publication: Publication,
+        plan: Plan,
+        records: Iterator[RecordToPublish],
+        deadline: Deadline,
+    ) -> Plan:
+        """Plan for each number of partitions that an earlier attempt may have seen, and choose."""
+        request = publisher_id(CALLER.get().principal, publication.publisher), publication.sequence
+        counts = self._first_attempts.earlier_counts(plan, *request)
+        records, *copies = tee(records, 1 + len(counts))
+        plans = [await self._fill(publication, plan, records, deadline)]
+        for count, copy in zip(counts, copies, strict=True):
+            earlier = replace(publication, partition_count=count)
+            with suppress(MessageTooLargeError):  # Such an attempt has appended nothing.
+                empty = Plan(earlier, plan.topic, plan.settings, self._clock)
+                plans.append(await self._fill(earlier, empty, copy, deadline))
+        memory_bytes = sum(_memory_bytes(chunk) for each in plans for chunk in each.chunks)
+        self.memory.add(plan.topic.name, memory_bytes)
+        try:
+            return await self._first_attempts.choose(plans, *request, deadline)
+        finally:
+            self.memory.release(plan.topic.name, memory_bytes)
+
+    async def _fill(
+        self,
+        publication: Publication,
+        plan: Plan,
+        records: Iterator[RecordToPublish],
+        deadline: Deadline,
+    ) -> Plan:
+        topic = plan.topic
         add_slice = partial(self._add_slice, publication, plan, records, deadline)
         is_complete = await add_slice(FIRST_SLICE_UNITS)
         if not plan.record_count:
