@@ -26,6 +26,7 @@ KILLS_MAX = 20
 @pytest.mark.parametrize(("size", "is_killed"), [(1, False), (3, True)], ids=["stopped", "killed"])
 def test_every_record_and_all_metadata_is_as_it_was(old, tmp_path, size, is_killed):
     with cluster_of(old, size, tmp_path) as cluster:
+        old.run("level_8", cluster.bootstrap, size)
         cluster.stop()
         restart_with(NEW.launch, cluster)
         before = write(old, cluster, LATEST.metadata_level)["state"]

@@ -61,7 +61,7 @@ def check_rejected(sample, cluster, broker_id, old):
 def test_rolling_upgrade_stops_at_its_first_broker_and_changes_nothing(old, tmp_path):
     sample = Sample.unpack(BELOW_MINIMUM, "three-stopped", tmp_path)
     with sample.cluster(old) as cluster:
-        check_rejected(sample, cluster, 1, old)
+        check_rejected(sample, cluster, 2, old)  # It has no part in the sample's reassignment.
 
         wait_in_sync(cluster, is_throttled=True)
         assert sample.lost_in(cluster) == {}

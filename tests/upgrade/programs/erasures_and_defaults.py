@@ -30,12 +30,12 @@ def erasures(servers, admin, folder):
         for key in ("ann", "bob", "cy", "di", "ann"):
             producer.send("people", {"name": key}, key=key)
     assert ottla(servers, "erase people --key ann --dry-run") == "people\t2\n"
+    ottla(servers, "erase people --offsets 0:1-1 --id ticket-2 --yes")
+    erasure_id = admin.erase(["people"], keys=["cy"])
     backups = folder / "backups"
     ottla(servers, f"backup create {backups}")
     ottla(servers, f"erase people --key ann --id ticket-1 --backups {backups} --yes")
-    ottla(servers, "erase people --offsets 0:1-1 --id ticket-2 --yes")
     assert json.loads(ottla(servers, f"erase status ticket-1 --wait 2m --backups {backups} --json"))
-    erasure_id = admin.erase(["people"], keys=["cy"])
     until(lambda: all(each.is_done and not each.holders for each in admin.describe_erasures()))
     assert [each.erasure_id for each in admin.describe_erasures([erasure_id])] == [erasure_id]
     assert first_record(servers, "people").offset == 3

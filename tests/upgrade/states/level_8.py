@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 
 from ottla.client import Admin, Consumer, NewTopic, Producer
 
@@ -25,6 +26,8 @@ async def write(servers, kafka, brokers, round_):
 
 async def _erase(servers, brokers):
     async with Admin(servers) as admin, Producer(servers) as producer:
+        if "erased" in await admin.list_topics():
+            return
         await admin.create_topics([NewTopic("erased", 1, brokers)])
         for key in ("ada", "bob", "ada"):
             await producer.send_and_wait("erased", "value", key=key)
@@ -49,3 +52,8 @@ async def read(servers):
 
 async def load(servers, name, stop, replicas):
     return {}
+
+
+if __name__ == "__main__":  # Later versions erase nothing until their upgrade is finished.
+    asyncio.run(_erase(sys.argv[1], int(sys.argv[2])))
+    print("{}")
