@@ -22,6 +22,7 @@ SMALL_ENTRIES = {
         "cluster/replicas/partitions/lag_meter.py:_undated",
         "cluster/replicas/partitions/lag_meter.py:_written_ms",
         "cluster/serving/contracts/learning.py:_unstored",
+        "cluster/serving/publish/growth.py:_new_from",
         "cluster/serving/services/client_rates.py:_accounts",
         "coordinator/records.py:_topic_id",
         "grpc_api/request_shape.py:_run_of",

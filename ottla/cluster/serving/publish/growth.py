@@ -18,6 +18,7 @@ from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.cluster.serving.publish.plan import Plan
 from ottla.model.ids import TopicId
+from ottla.runtime.cache import Cache
 
 PUBLISHERS_REMEMBERED_MAX: Final = 10_000
 """Publishers that are known to have passed a growth. Any other is only slower."""
@@ -31,12 +32,13 @@ class FirstAttempts:
 
     def __init__(self, forwarder: BrokerForwarder) -> None:
         self._forwarder = forwarder
-        self._new_from: dict[_Key, int] = {}
+        self._new_from: Cache[_Key, int] = Cache(PUBLISHERS_REMEMBERED_MAX)
         """The number of a request that had no attempt before the growth."""
 
     def earlier_counts(self, plan: Plan, producer_id: int, sequence: int) -> list[int]:
         """Return the other numbers of partitions that a first attempt may have used."""
-        if sequence >= self._new_from.get(_key(plan, producer_id), sequence + 1):
+        new_from = self._new_from.get(_key(plan, producer_id))
+        if new_from is not None and sequence >= new_from:
             return []
         since_ms = plan.wall_ms - plan.settings.log.producer_id_expiration_ms
         counts = (each.earlier_count for each in plan.topic.growths[::-1] if each.at_ms > since_ms)
@@ -65,9 +67,7 @@ class FirstAttempts:
         await request.future
         matches = list(map(_matches, probes))
         if not any(map(any, matches)):
-            if len(self._new_from) >= PUBLISHERS_REMEMBERED_MAX:
-                del self._new_from[next(iter(self._new_from))]
-            self._new_from[_key(latest, producer_id)] = sequence
+            self._new_from.put(_key(latest, producer_id), sequence)
         return plans[matches.index(max(matches))]
 
 
