@@ -53,7 +53,7 @@ class Batch(msgspec.Struct, kw_only=True):
     """The records of one poll."""
 
     assignment: dict[str, Topic] | None = None
-    """All topics, after a rebalance; the consumer's positions are then unknown."""
+    """All topics, after a rebalance or with a new id; the consumer's positions are then unknown."""
     brokers: Brokers | None = None
     """If the task has looked them up again."""
     records: list[Record] = []

@@ -17,6 +17,8 @@ import pytest
 
 from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError
+from ottla.client import NewTopic
+from ottla.client.blocking import Admin
 from ottla.connect.jars import cache_directory
 from tests.docs.test_tour import reserve_ports
 from tests.docs.test_tutorial import Terminal, is_as_shown
@@ -74,7 +76,11 @@ class Reader:
             "OTTLA_HTTP_LISTEN": f"127.0.0.1:{http}",
         }
         self.store, self.warehouse = (
-            held.enter_context(psycopg.connect(server.address, dbname=name, autocommit=True))
+            held.enter_context(
+                psycopg.connect(
+                    server.address, dbname=name, autocommit=True, prepare_threshold=None
+                )
+            )
             for name in ("store", "warehouse")
         )
 
@@ -238,3 +244,21 @@ def test_customer_is_erased_from_the_warehouse_as_the_page_on_erasures_shows(rea
     for table in ("customers", "orders"):
         records = reader.run(f"ottla consume shop.public.{table} --from-beginning")
         assert ("quince" in records, "other" in records) == (False, True)
+
+
+def test_topic_that_is_created_again_without_a_rebalance_is_loaded_under_its_new_id(reader):
+    create = "ottla topic create payments && echo '{\"n\": 1}' | ottla produce payments"
+    reader.run(create)
+    reader.run(
+        "ottla connect load pay --topic payments --to postgres://ann@localhost/warehouse --wait"
+    )
+    query = "SELECT topic_id FROM ottla.loads WHERE topic = 'payments' AND offsets <> '{}'"
+    (old,) = reader.warehouse.execute(query)
+
+    with Admin(reader.environment["OTTLA_BOOTSTRAP"]) as admin:
+        admin.delete_topics(["payments"])
+        admin.create_topics([NewTopic("payments")])
+    reader.warehouse.execute("DROP TABLE payments")
+    reader.run(create.partition("&& ")[2])
+
+    wait_until(lambda: {*reader.warehouse.execute(query)} - {old}, "new id", timeout_s=PATIENCE_S)

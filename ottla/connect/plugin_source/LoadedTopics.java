@@ -12,10 +12,12 @@ import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.Config;
 import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.DescribeTopicsOptions;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.AuthorizationException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
@@ -26,10 +28,13 @@ final class LoadedTopics implements AutoCloseable {
     private static final int TIMEOUT_MS = 30_000;
     private static final Duration LOOK = Duration.ofMillis(100);
     private static final int LOOKS_MAX = 20;
+    /** Loading waits for a check of the ids. */
+    private static final int CHECK_TIMEOUT_MS = 3_000;
     private static final String GRPC_SERVERS = "ottla.grpc.servers";
 
     private final Map<String, String> config;
     private final Admin admin;
+    private final Map<String, Uuid> ids = new HashMap<>();
 
     LoadedTopics(Map<String, String> config) {
         this.config = config;
@@ -47,12 +52,29 @@ final class LoadedTopics implements AutoCloseable {
         Map<String, List<Integer>> numbers = partitions.stream().collect(Collectors.groupingBy(
             TopicPartition::topic, Collectors.mapping(TopicPartition::partition, Collectors.toList())));
         var descriptions = Topics.result(admin.describeTopics(numbers.keySet()).allTopicNames());
+        ids.clear();
+        descriptions.forEach((name, description) -> ids.put(name, description.topicId()));
         Map<String, Object> topics = new HashMap<>();
         configs(ConfigResource.Type.TOPIC, numbers.keySet()).forEach((topic, settings) -> topics.put(topic.name(), Map.of(
             "id", descriptions.get(topic.name()).topicId().toString(), "partitions", numbers.get(topic.name()),
             "cleanup_policy", settings.get("cleanup.policy").value(),
             "delete_retention_ms", Long.valueOf(settings.get("delete.retention.ms").value()))));
         return topics;
+    }
+
+    /** Returns whether a topic has been deleted and created again since {@link #describe}, which needs no rebalance. */
+    boolean isAnyRecreated() {
+        var options = new DescribeTopicsOptions().timeoutMs(CHECK_TIMEOUT_MS);
+        for (var each : admin.describeTopics(ids.keySet(), options).topicNameValues().entrySet()) {
+            try {
+                if (!Topics.result(each.getValue()).topicId().equals(ids.get(each.getKey()))) {
+                    return true;
+                }
+            } catch (KafkaException deletedOrUnavailable) {
+                // The next check shows what has become of it.
+            }
+        }
+        return false;
     }
 
     /** Returns the fields of Brokers in ottla/loading/messages.py. The worker's own topic states the addresses. */

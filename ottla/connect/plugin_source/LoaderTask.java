@@ -44,6 +44,7 @@ public final class LoaderTask extends SinkTask {
     private boolean hasProgress;
     private boolean lacksServers;
     private long lookAtNs;
+    private long checkAtNs = System.nanoTime();
     private long commitAtNs = System.nanoTime();
 
     @Override
@@ -86,6 +87,10 @@ public final class LoaderTask extends SinkTask {
         Set<TopicPartition> assigned = context.assignment();
         Map<String, Object> batch = new HashMap<>();
         batch.put("records", records.stream().map(LoaderTask::fields).toList());
+        if (System.nanoTime() - checkAtNs >= 0 || records.stream().anyMatch(each -> each.originalKafkaOffset() == 0)) {
+            isReassigned = isReassigned || topics.isAnyRecreated();
+            checkAtNs = System.nanoTime() + POLL_MS * 1_000_000;
+        }
         if (isReassigned || (lacksServers && System.nanoTime() - lookAtNs >= 0)) {
             Map<String, String> brokers = topics.brokers();
             batch.put("brokers", brokers);
