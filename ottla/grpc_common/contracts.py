@@ -30,7 +30,12 @@ def contract_in(message: pb.Contract) -> Contract:
 
 def schema_message(schema: WriterSchema) -> pb.ContractSchema:
     """Return the message of a schema."""
-    message = pb.ContractSchema(id=schema.id, version=schema.version, is_kept=schema.is_kept)
+    message = pb.ContractSchema(
+        id=schema.id,
+        version=schema.version,
+        is_kept=schema.is_kept,
+        has_bare_bytes=schema.resolved.has_bare_bytes,
+    )
     for name, each in (*schema.resolved.dependencies, ("", schema.resolved.schema)):
         document = message.documents.add(name=name, type=each.type, text=each.text)
         for one in each.references:
@@ -41,7 +46,7 @@ def schema_message(schema: WriterSchema) -> pb.ContractSchema:
 def schema_in(message: pb.ContractSchema, subject: str) -> WriterSchema:
     """Return the schema in a message."""
     *dependencies, (_, schema) = ((each.name, _document_in(each)) for each in message.documents)
-    resolved = ResolvedSchema(schema, tuple(dependencies))
+    resolved = ResolvedSchema(schema, tuple(dependencies), has_bare_bytes=message.has_bare_bytes)
     return WriterSchema(message.id, subject, message.version, resolved, message.is_kept)
 
 

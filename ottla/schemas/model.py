@@ -91,6 +91,8 @@ class ResolvedSchema(Struct, frozen=True):
     """The referenced schemas by :attr:`Reference.name`, each after those that it refers to."""
     is_stored: bool = False
     """Whether it is a text of this registry. Protobuf's compiler gives that the right positions."""
+    has_bare_bytes: bool = False
+    """See :mod:`ottla.schemas.bare_bytes`."""
 
 
 class SchemaVersion(Struct, frozen=True):

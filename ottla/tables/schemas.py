@@ -71,7 +71,10 @@ class Versions:
         return self._formats[path]
 
     def _avro(self, path: bytes) -> Format:
-        codec, *newer = (AvroCodec(parsing.parse_avro(each)) for each in self._schemas)
+        codec, *newer = (
+            AvroCodec(parsing.parse_avro(each), has_bare_bytes=each.has_bare_bytes)
+            for each in self._schemas
+        )
         roots = [codec.root]
         for root in (each.root for each in newer):  # a subject may also have unrelated records
             if not _names(root).isdisjoint(_names(roots[-1])):

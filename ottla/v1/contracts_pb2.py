@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18ottla/v1/contracts.proto\x12\x08ottla.v1\"\x82\x01\n\x08\x43ontract\x12\x15\n\x08key_hash\x18\x01 \x01(\tH\x00\x88\x01\x01\x12\x15\n\x08key_form\x18\x02 \x01(\x05H\x01\x88\x01\x01\x12\x15\n\rkey_schema_id\x18\x03 \x01(\x05\x12\x17\n\x0fvalue_schema_id\x18\x04 \x01(\x05\x42\x0b\n\t_key_hashB\x0b\n\t_key_form\"\xaa\x01\n\x12GetContractRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x0f\n\x07of_keys\x18\x02 \x01(\x08\x12\x13\n\x0bwith_schema\x18\x03 \x01(\x08\x12\x34\n\x07new_key\x18\x04 \x01(\x0b\x32#.ottla.v1.GetContractRequest.NewKey\x1a)\n\x06NewKey\x12\x0c\n\x04\x66orm\x18\x01 \x01(\x05\x12\x11\n\tis_hashed\x18\x02 \x01(\x08\"e\n\x13GetContractResponse\x12$\n\x08\x63ontract\x18\x01 \x01(\x0b\x32\x12.ottla.v1.Contract\x12(\n\x06schema\x18\x02 \x01(\x0b\x32\x18.ottla.v1.ContractSchema\"\x9f\x02\n\x0e\x43ontractSchema\x12\n\n\x02id\x18\x01 \x01(\x05\x12\x0f\n\x07version\x18\x02 \x01(\x05\x12\x34\n\tdocuments\x18\x03 \x03(\x0b\x32!.ottla.v1.ContractSchema.Document\x12\x0f\n\x07is_kept\x18\x04 \x01(\x08\x1a;\n\tReference\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x05\x1al\n\x08\x44ocument\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x36\n\nreferences\x18\x04 \x03(\x0b\x32\".ottla.v1.ContractSchema.Reference2W\n\tContracts\x12J\n\x0bGetContract\x12\x1c.ottla.v1.GetContractRequest\x1a\x1d.ottla.v1.GetContractResponseB9\n\x08ottla.v1B\x0e\x43ontractsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18ottla/v1/contracts.proto\x12\x08ottla.v1\"\x82\x01\n\x08\x43ontract\x12\x15\n\x08key_hash\x18\x01 \x01(\tH\x00\x88\x01\x01\x12\x15\n\x08key_form\x18\x02 \x01(\x05H\x01\x88\x01\x01\x12\x15\n\rkey_schema_id\x18\x03 \x01(\x05\x12\x17\n\x0fvalue_schema_id\x18\x04 \x01(\x05\x42\x0b\n\t_key_hashB\x0b\n\t_key_form\"\xaa\x01\n\x12GetContractRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x0f\n\x07of_keys\x18\x02 \x01(\x08\x12\x13\n\x0bwith_schema\x18\x03 \x01(\x08\x12\x34\n\x07new_key\x18\x04 \x01(\x0b\x32#.ottla.v1.GetContractRequest.NewKey\x1a)\n\x06NewKey\x12\x0c\n\x04\x66orm\x18\x01 \x01(\x05\x12\x11\n\tis_hashed\x18\x02 \x01(\x08\"e\n\x13GetContractResponse\x12$\n\x08\x63ontract\x18\x01 \x01(\x0b\x32\x12.ottla.v1.Contract\x12(\n\x06schema\x18\x02 \x01(\x0b\x32\x18.ottla.v1.ContractSchema\"\xb7\x02\n\x0e\x43ontractSchema\x12\n\n\x02id\x18\x01 \x01(\x05\x12\x0f\n\x07version\x18\x02 \x01(\x05\x12\x34\n\tdocuments\x18\x03 \x03(\x0b\x32!.ottla.v1.ContractSchema.Document\x12\x0f\n\x07is_kept\x18\x04 \x01(\x08\x12\x16\n\x0ehas_bare_bytes\x18\x05 \x01(\x08\x1a;\n\tReference\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x05\x1al\n\x08\x44ocument\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x36\n\nreferences\x18\x04 \x03(\x0b\x32\".ottla.v1.ContractSchema.Reference2W\n\tContracts\x12J\n\x0bGetContract\x12\x1c.ottla.v1.GetContractRequest\x1a\x1d.ottla.v1.GetContractResponseB9\n\x08ottla.v1B\x0e\x43ontractsProtoP\x01Z\x10ottla/v1;ottlav1\xaa\x02\x08Ottla.V1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,11 +32,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETCONTRACTRESPONSE']._serialized_start=344
   _globals['_GETCONTRACTRESPONSE']._serialized_end=445
   _globals['_CONTRACTSCHEMA']._serialized_start=448
-  _globals['_CONTRACTSCHEMA']._serialized_end=735
-  _globals['_CONTRACTSCHEMA_REFERENCE']._serialized_start=566
-  _globals['_CONTRACTSCHEMA_REFERENCE']._serialized_end=625
-  _globals['_CONTRACTSCHEMA_DOCUMENT']._serialized_start=627
-  _globals['_CONTRACTSCHEMA_DOCUMENT']._serialized_end=735
-  _globals['_CONTRACTS']._serialized_start=737
-  _globals['_CONTRACTS']._serialized_end=824
+  _globals['_CONTRACTSCHEMA']._serialized_end=759
+  _globals['_CONTRACTSCHEMA_REFERENCE']._serialized_start=590
+  _globals['_CONTRACTSCHEMA_REFERENCE']._serialized_end=649
+  _globals['_CONTRACTSCHEMA_DOCUMENT']._serialized_start=651
+  _globals['_CONTRACTSCHEMA_DOCUMENT']._serialized_end=759
+  _globals['_CONTRACTS']._serialized_start=761
+  _globals['_CONTRACTS']._serialized_end=848
 # @@protoc_insertion_point(module_scope)

@@ -46,7 +46,7 @@ class GetContractResponse(_message.Message):
     def __init__(self, contract: _Optional[_Union[Contract, _Mapping]] = ..., schema: _Optional[_Union[ContractSchema, _Mapping]] = ...) -> None: ...
 
 class ContractSchema(_message.Message):
-    __slots__ = ("id", "version", "documents", "is_kept")
+    __slots__ = ("id", "version", "documents", "is_kept", "has_bare_bytes")
     class Reference(_message.Message):
         __slots__ = ("name", "subject", "version")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -71,8 +71,10 @@ class ContractSchema(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DOCUMENTS_FIELD_NUMBER: _ClassVar[int]
     IS_KEPT_FIELD_NUMBER: _ClassVar[int]
+    HAS_BARE_BYTES_FIELD_NUMBER: _ClassVar[int]
     id: int
     version: int
     documents: _containers.RepeatedCompositeFieldContainer[ContractSchema.Document]
     is_kept: bool
-    def __init__(self, id: _Optional[int] = ..., version: _Optional[int] = ..., documents: _Optional[_Iterable[_Union[ContractSchema.Document, _Mapping]]] = ..., is_kept: _Optional[bool] = ...) -> None: ...
+    has_bare_bytes: bool
+    def __init__(self, id: _Optional[int] = ..., version: _Optional[int] = ..., documents: _Optional[_Iterable[_Union[ContractSchema.Document, _Mapping]]] = ..., is_kept: _Optional[bool] = ..., has_bare_bytes: _Optional[bool] = ...) -> None: ...

@@ -39,6 +39,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.model.errors import InvalidRequestError
+from ottla.model.replacing import replace
 from ottla.schemas.cache import SchemaCache
 from ottla.schemas.codec.base import Codec
 from ottla.schemas.codec.formats import codec_for
@@ -71,6 +72,7 @@ class _Document(msgspec.Struct, rename="camel"):
     schema: str
     schema_type: SchemaType | None = None
     references: tuple[Reference, ...] | None = None
+    has_bare_bytes: bool = False
 
     def as_schema(self) -> Schema:
         return Schema(self.schema_type or SchemaType.AVRO, self.schema, self.references or ())
@@ -358,11 +360,12 @@ class SchemaRegistry(RegistryClient):
 
     async def resolved(self, schema_id: int | UUID) -> ResolvedSchema:
         """Return the schema with this id and all that it refers to; Protobuf as descriptors."""
-        schema, form = await self.schema(schema_id), ""
+        found = await self._get(_Document, _path_of(schema_id))
+        schema, form = found.as_schema(), ""
         if schema.type is SchemaType.PROTOBUF:
             form = "serialized"  # a descriptor needs no compiler
             schema = (await self._get(_Document, _path_of(schema_id), format=form)).as_schema()
-        return await self._resolve(schema, form)
+        return replace(await self._resolve(schema, form), has_bare_bytes=found.has_bare_bytes)
 
     async def codec(self, schema_id: int | UUID, *, message: str | None = None) -> Codec:
         """Return the codec of a schema, which is cached. It encodes the Protobuf ``message``.

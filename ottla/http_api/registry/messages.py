@@ -21,6 +21,7 @@ from ottla.http.request import Request
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.registry import LATEST, NUMBER_MAX, Code, RegistryError
 from ottla.model.wording import why_invalid
+from ottla.schemas import bare_bytes
 from ottla.schemas.errors import InvalidSchemaError, SchemaLibraryMissingError
 from ottla.schemas.model import SCHEMA_BYTES_MAX, Reference, Schema, SchemaType
 
@@ -250,6 +251,8 @@ def schema_json(registered: RegisteredSchema, text: str) -> Json:
         described["schemaType"] = content.schema_type
     if content.references:
         described["references"] = [each._asdict() for each in content.references]
+    if bare_bytes.is_marked(content):
+        described["hasBareBytes"] = True
     return described | {"schema": text}
 
 

@@ -3,8 +3,9 @@
 fastavro writes the bytes, and reads them for an application. Plain values and JSON come from the
 bounded decoder. In JSON, bytes are base64, and logical types are strings.
 
-Confluent's serializers write the schema ``"bytes"`` without its length. So does this codec. Data
-that begins with its own length is read as release 0.3.0 wrote it, and is written that way.
+Confluent's serializers write the schema ``"bytes"`` without its length. So does this codec. Only
+with an id from an earlier release (:mod:`ottla.schemas.bare_bytes`), data that begins with its own
+length is read as release 0.3.0 wrote it, and is written that way.
 """
 
 from __future__ import annotations
@@ -44,7 +45,8 @@ class AvroCodec:
 
     type: Final = SchemaType.AVRO
 
-    def __init__(self, schema: Parsed) -> None:
+    def __init__(self, schema: Parsed, *, has_bare_bytes: bool = False) -> None:
+        self._has_bare_bytes = has_bare_bytes
         self.root = type_of(schema, {})
         self._decoder = AvroDecoder(self.root)
         self._is_bytes = isinstance(self.root, Single) and self.root.base == "bytes"
@@ -109,16 +111,16 @@ class AvroCodec:
         if not self._is_harmless:
             self._decoder.decode(body)  # readers have the same limits
         if self._is_bytes and isinstance(raw, bytes) and type_name(self.root) == "bytes":
-            return body if _has_length(raw) else raw
+            return body if self._has_length(raw) else raw
         return body
 
     def _complete(self, body: bytes) -> bytes:
-        is_bare = self._is_bytes and not _has_length(body)
+        is_bare = self._is_bytes and not self._has_length(body)
         return varint.encode(len(body)) + body if is_bare else body
 
-
-def _has_length(data: bytes) -> bool:
-    return any(data[:size] == varint.encode(len(data) - size) for size in range(1, 6))
+    def _has_length(self, data: bytes) -> bool:
+        sizes = () if self._has_bare_bytes else range(1, 6)
+        return any(data[:size] == varint.encode(len(data) - size) for size in sizes)
 
 
 def _costs_data(root: Type) -> bool:

@@ -27,7 +27,7 @@ def codec_for(schema: ResolvedSchema, message: str | None = None) -> Codec:
         with parsing.requiring_libraries():
             from ottla.schemas.codec.avro import AvroCodec  # noqa: PLC0415
 
-        return AvroCodec(parsing.parse_avro(schema))
+        return AvroCodec(parsing.parse_avro(schema), has_bare_bytes=schema.has_bare_bytes)
     from ottla.schemas.codec.json_schema import JsonCodec  # noqa: PLC0415
 
     return JsonCodec(schema)

@@ -12,6 +12,7 @@ from typing import Final
 from ottla.cluster.api.schemas import RegisteredSchema
 from ottla.model.registry import Registry, SchemaContent, StoredReference, StoredVersion
 from ottla.model.replacing import replace
+from ottla.schemas.bare_bytes import without_mark
 from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
 from ottla.schemas.model import (
     SCHEMA_REFERENCES_MAX,
@@ -110,7 +111,7 @@ class Candidate:
         for version, each in stored:
             known = {each.fingerprint, each.normal_fingerprint if self._normalize else None}
             # Only version 0.3.0 stored ambiguous text, which keeps its id and its positions.
-            if wanted in known or (
+            if without_mark(wanted) in map(without_mark, filter(None, known)) or (
                 self._former_fingerprints & known and outline_of(each.text).is_ambiguous
             ):
                 return version

@@ -42,6 +42,7 @@ from ottla.controller.requests import (
 from ottla.controller.schemas import check_mode, check_subject_name
 from ottla.model.acls import Operation
 from ottla.model.errors import RefusedError, RequestTimedOutError
+from ottla.model.metadata_levels import CONTRACTS
 from ottla.model.registry import (
     IMPORT,
     LATEST,
@@ -50,11 +51,13 @@ from ottla.model.registry import (
     Code,
     Registry,
     RegistryError,
+    SchemaContent,
     StoredVersion,
 )
 from ottla.model.replacing import replace
 from ottla.runtime.logging import Event, emit
 from ottla.runtime.scheduler import paced
+from ottla.schemas import bare_bytes
 from ottla.schemas.model import (
     CompatibilityLevel,
     Incompatibility,
@@ -176,7 +179,7 @@ class BrokerSchemaService:
     def resolved(self, registered: RegisteredSchema) -> ResolvedSchema:
         resolved = Resolver(self._registry).stored(registered.schema)
         self._check_references(resolved.schema, *(each for _, each in resolved.dependencies))
-        return resolved
+        return replace(resolved, has_bare_bytes=bare_bytes.is_marked(registered.content))
 
     async def serialized(self, registered: RegisteredSchema) -> str:
         schema = registered.schema
@@ -359,6 +362,8 @@ class BrokerSchemaService:
         registry, subject = self._registry, candidate.subject
         level = CompatibilityLevel(registry.compatibility_of(subject))
         content = await candidate.content(registry)
+        if self._catch_up.image.metadata_level >= CONTRACTS:
+            content = _as_new(registry, content, schema_id, guid)
         compared: Sequence[StoredVersion] = ()
         if schema_id is None:
             if known := await _known(candidate, version, registry):
@@ -465,6 +470,18 @@ def _ids_for(registry: Registry, keys: Collection[int | UUID]) -> list[tuple[int
 def _check_range(name: str, number: int | None, code: Code) -> None:
     if number is not None and not 0 < number <= NUMBER_MAX:
         raise RegistryError(code, f"the {name} {number} is out of range; use 1 to {NUMBER_MAX}")
+
+
+def _as_new(
+    registry: Registry, content: SchemaContent, schema_id: int | None, guid: UUID | None
+) -> SchemaContent:
+    """Mark the schema ``"bytes"``, unless this imports it with the id of an earlier release."""
+    if schema_id is not None:
+        present = registry.schemas.get(schema_id)
+        known = registry.retired.get(schema_id) if present is None else present.fingerprint
+        if known == content.fingerprint or (known is None and guid == content.guid):
+            return content
+    return bare_bytes.marked(content)
 
 
 def _incompatible(
