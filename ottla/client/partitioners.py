@@ -16,7 +16,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from ottla.model.contract import CRC32, MURMUR2
-from ottla.record.key_evidence import hash_of
 from ottla.record.key_hash import (
     KEY_BYTES_REMEMBERED_MAX,
     KEYS_REMEMBERED,
@@ -69,12 +68,6 @@ PARTITIONERS: Final[Mapping[str, Partitioner]] = {
     CRC32: crc32_partitioner,
 }
 """By the name of their hash."""
-
-
-def partitioner_of(sample: Mapping[bytes, int], partitions: int) -> str | None:
-    """Return the hash that puts the keys into their partitions, preferring murmur2."""
-    found = hash_of(sample.items(), partitions, is_compacted=True) or MURMUR2
-    return found if found in PARTITIONERS else None
 
 
 def next_sticky_partition(

@@ -22,6 +22,11 @@ OTHER_HASH: Final = "other"
 
 NO_SCHEMA: Final = 0
 
+CONTRACT_CLIENT_ID: Final = "ottla-contract"
+CONTRACT_ENTRY: Final = "contract"
+"""Kafka's protocol has no request for a contract. For a client with this id, ``DescribeConfigs`` of
+a topic has the contract as JSON in this entry."""
+
 
 class Contract(Struct, frozen=True, kw_only=True):
     """``Contract`` in ``proto/ottla/v1/contracts.proto`` explains the fields."""

@@ -18,6 +18,7 @@ from quixstreams import Application as QuixApplication
 from quixstreams.exceptions import PartitionAssignmentError
 from quixstreams.kafka import ConnectionConfig, Producer
 from quixstreams.models import (
+    BytesSerializer,
     JSONSerializer,
     SchemaRegistryClientConfig,
     Topic,
@@ -43,6 +44,7 @@ from ottla.streams.replay import Replay
 from ottla.streams.retrying_sink import RetryingSink
 from ottla.streams.schemas import (
     CheckedJSONSerializer,
+    DefaultSerializer,
     SchemaDeserializer,
     Schemas,
     SchemaSerializer,
@@ -121,6 +123,8 @@ class Application(QuixApplication):
         self._local_state = LocalState(self)
         self._erasing = Erasing(self, self._instance.directory, chosen, self._local_state)
         self._topology = Topology(self, SchemaDeserializer(self._schemas), self._replay)
+        if "partitioner" not in (producer_extra_config or {}):
+            self._topology.contracts = self._schemas.contracts
         self._dataframe_registry.topology = self._topology  # where each Frame finds it
 
     @property
@@ -133,8 +137,8 @@ class Application(QuixApplication):
         name: str,
         value_deserializer: Any = "schema",
         key_deserializer: Any = "bytes",
-        value_serializer: Any = "json",
-        key_serializer: Any = "bytes",
+        value_serializer: Any = None,
+        key_serializer: Any = None,
         config: TopicConfig | None = None,
         timestamp_extractor: Any = None,
         *,
@@ -144,10 +148,13 @@ class Application(QuixApplication):
 
         That deserializer decodes records with a schema, and reads others as JSON. That serializer
         encodes by the latest schema of the topic's subject. With ``key_index``, a new topic is
-        compacted, and can be read by key.
+        compacted, and can be read by key. Without a serializer, the topic's schema applies if it
+        has one; otherwise values are JSON, and keys are bytes.
         """
         reader = SchemaDeserializer(self._schemas)
         writers = {"schema": SchemaSerializer(self._schemas), "json": self._json}
+        value_serializer = value_serializer or DefaultSerializer(self._schemas, self._json)
+        key_serializer = key_serializer or DefaultSerializer(self._schemas, BytesSerializer())
         if key_index and key_serializer == "json":  # the bytes that a reader's dictionary becomes
             key_serializer = JSONSerializer(dumps=partial(write_json, is_key=True))
         return super().topic(

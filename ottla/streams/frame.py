@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial, wraps
 from typing import Any, Final, Literal
 
 import msgspec
+from quixstreams import message_context
 from quixstreams.dataframe import StreamingDataFrame
 from quixstreams.dataframe.joins.join_asof import AsOfJoin
 from quixstreams.dataframe.windows.time_based import TimeWindow
-from quixstreams.models import SerializationContext, Topic
+from quixstreams.models import Row, SerializationContext, SerializationError, Topic
 from quixstreams.models.topics.utils import merge_headers
 
+from ottla.model.contract import MURMUR2
 from ottla.model.errors import InvalidConfigError
+from ottla.record.key_hash import Placement, placement_for
 from ottla.schemas.codec.framing import frame_of
 from ottla.streams.join_keys import On, join_key, key_of_event
 from ottla.streams.joins import EventQueue, Packed, TableJoin
@@ -241,7 +245,23 @@ class Frame(StreamingDataFrame):
         if topic.is_repartition:
             headers = merge_headers(header_list(headers), {_PARTITION_HEADER: input_partition()})
             headers += current_trace().lineage_of(value).headers
+        elif key is not None and (contracts := self._topology.contracts) is not None:
+            key_hash = contracts.of(topic.name).key_hash
+            if key_hash not in (None, MURMUR2):  # which is the hash of Quix Streams
+                row = Row(value, key, timestamp, message_context(), headers)
+                self._produce_by(placement_for(topic.name, key_hash), topic, row)
+                return
         super()._produce(topic, value, key, timestamp, headers)
+
+    def _produce_by(self, placement: Placement, topic: Topic, row: Row) -> None:
+        partition = None
+        with suppress(SerializationError):  # The producer passes it to on_producer_error.
+            key = topic.row_serialize(row, row.key).key
+            stored = key.encode() if isinstance(key, str) else key
+            partition = placement(stored, topic.broker_config.num_partitions)
+        self._producer.produce_row(
+            row=row, topic=topic, partition=partition, timestamp=row.timestamp
+        )
 
     def _followed_by(self, stage: Stage[Any]) -> Frame:
         self._topology.add_stage(stage)

@@ -2,7 +2,7 @@
 
 With a gRPC address, which a profile or the default has, any broker gives the registry's URLs. With
 only a Kafka address, they are read from the brokers' settings, which needs DESCRIBE_CONFIGS on the
-cluster. Nothing is asked before the first record with a schema.
+cluster. The registry is not asked before the first record with a schema.
 
 Values are the same as those of a JSON topic, so they can be kept in state and repartitioned:
 timestamps and decimals are strings, and bytes are base64.
@@ -13,7 +13,7 @@ from __future__ import annotations
 import syslog
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from typing import Any, Final
 
 import msgspec
@@ -41,6 +41,7 @@ from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.settings import ProducerSettings
 from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
 from ottla.loading import digits
+from ottla.model.contract import NO_SCHEMA
 from ottla.model.errors import InvalidConfigError
 from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.schemas.codec.framing import frame_of, looks_like_json
@@ -48,6 +49,7 @@ from ottla.schemas.codec.json_values import check_untyped, encode
 from ottla.schemas.codec.reviewing import review_json
 from ottla.schemas.codec.second_attempt import write_again
 from ottla.streams.connection import credentials, tls_files
+from ottla.streams.contracts import Contracts
 
 TIMEOUT_MS: Final = 60_000
 """How long a record waits for the registry. Then the application stops, and resumes there."""
@@ -73,6 +75,16 @@ class Schemas:
         self._given = given
         self._profile = profile
         self._kafka = kafka
+        self.contracts = Contracts(kafka)
+        self._has_subject = cache(lambda subject: _call(self.registry.has_subject(subject)))
+
+    def has_schema(self, topic: str, part: str) -> bool:
+        """Return whether a topic's keys or values are encoded by a schema without an argument."""
+        contract = self.contracts.of(topic)
+        if self._given is None:
+            return contract.schema_id_of(part) != NO_SCHEMA
+        is_plain = part == "key" and contract.key_form == NO_SCHEMA
+        return not is_plain and self._has_subject(f"{topic}-{part}")
 
     @cached_property
     def registry(self) -> SchemaRegistry:
@@ -170,7 +182,7 @@ class CheckedJSONSerializer(JSONSerializer):
 
 
 class SchemaSerializer(Serializer):
-    """Encodes by the latest version of the subject ``TOPIC-key`` or ``TOPIC-value``."""
+    """Encodes values by the latest version of ``TOPIC-value``, and keys by the schema they have."""
 
     def __init__(self, schemas: Schemas) -> None:
         self._schemas = schemas
@@ -178,7 +190,8 @@ class SchemaSerializer(Serializer):
     def __call__(self, value: object, ctx: SerializationContext) -> bytes:
         writer, is_key = self._schemas.writer, ctx.field == "key"
         value = dict(value) if isinstance(value, digits.RoundedFields) else value
-        record = (ctx.topic, value, None) if is_key else (ctx.topic, None, value)
+        given_key, given_value = (value, None) if is_key else (None, value)
+        record = ctx.topic, given_key, given_value, self._schemas.contracts.of(ctx.topic)
         try:
             key, content = writer.try_encode(*record) or _call(writer.encode(*record))
         except SchemaMismatchError as error:
@@ -186,6 +199,20 @@ class SchemaSerializer(Serializer):
             raise SerializationError(f"the data does not match {subject}: {error}") from error
         encoded: bytes = key if is_key else content
         return encoded
+
+
+class DefaultSerializer(Serializer):
+    """Encodes by the topic's schema if it has one, and otherwise as ``plain`` does."""
+
+    def __init__(self, schemas: Schemas, plain: Serializer) -> None:
+        self._schemas = schemas
+        self._by_schema = SchemaSerializer(schemas)
+        self._plain = plain
+
+    def __call__(self, value: object, ctx: SerializationContext) -> object:
+        is_raw = isinstance(value, bytes)
+        has_schema = not is_raw and self._schemas.has_schema(ctx.topic, ctx.field)
+        return (self._by_schema if has_schema else self._plain)(value, ctx)
 
 
 def _advertised_urls(kafka: Mapping[str, Any]) -> list[str]:

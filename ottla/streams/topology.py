@@ -14,6 +14,7 @@ from quixstreams import Application
 from quixstreams.core.stream import Stream
 from quixstreams.models import Deserializer, Topic
 
+from ottla.streams.contracts import Contracts
 from ottla.streams.progress import Inputs, Mark, Progress
 from ottla.streams.replay import Replay
 from ottla.streams.stages import Stage
@@ -31,6 +32,8 @@ class Topology:
     def __init__(self, app: Application, deserializer: Deserializer, replay: Replay) -> None:
         self._app = app
         self.replay = replay
+        self.contracts: Contracts | None = None
+        """Choose the partitions of results, unless the application has its own partitioner."""
         self.deserializer = deserializer
         """Decodes the keys of a join that name a schema."""
         self._stages: list[Stage[Any]] = []

@@ -16,7 +16,6 @@ from ottla.cli.records.inputs import Input, InputFormat
 from ottla.cli.records.line_records import BadLineError
 from ottla.cli.records.lines import CsvLines
 from ottla.cli.records.produce import produce
-from ottla.client.partitioners import crc32_partitioner, partition_for_key, partitioner_of
 
 TABLE = 'id,name,note\n007,Jürgen,"a, b"\n2,Zoë,"two\nlines"\n'
 ROWS = [
@@ -390,15 +389,6 @@ def test_file_that_cannot_be_read_is_named(tmp_path, name):
 )
 def test_options_that_make_no_sense_are_rejected(options):
     assert CliRunner().invoke(produce, ["web", *options.split()]).exit_code == 2
-
-
-def test_partitioner_is_recognised_by_where_keys_are():
-    keys = [b"key %d" % number for number in range(9)]
-    murmur2 = {key: partition_for_key(key, 6) for key in keys}
-    crc32 = {key: crc32_partitioner(key, range(6), ()) for key in keys}
-    samples = ({}, murmur2, crc32, dict.fromkeys(keys, 0))
-
-    assert [partitioner_of(each, 6) for each in samples] == ["murmur2", "murmur2", "crc32", None]
 
 
 async def test_table_with_one_column_needs_no_delimiter(read):

@@ -148,7 +148,7 @@ def test_produce_converts_the_cells_of_csv(ottla):
 
 
 def test_produce_names_the_line_and_the_field_and_sends_nothing(ottla):
-    with pytest.raises(CommandError, match=r"line 2 .* web-value: field age: .*nothing was sent"):
+    with pytest.raises(CommandError, match=r"line 2 .* 'web-value': field age: .*nothing was sent"):
         ottla.produce(ANN_JSON + b'\n{"name": "bob", "age": "old"}\n', "--schema")
 
     assert ottla.consume() == b""

@@ -22,7 +22,7 @@ from confluent_kafka.serialization import SerializationContext  # noqa: E402
 from quixstreams.models import SerializationError  # noqa: E402
 from quixstreams.models.serializers.avro import AvroSerializer  # noqa: E402
 
-from ottla.client import NewTopic, RecordsFailedError, blocking  # noqa: E402
+from ottla.client import NewTopic, RecordsFailedError, blocking, crc32_partitioner  # noqa: E402
 from ottla.testing.broker_process import BrokerProcess  # noqa: E402
 from ottla.v1.topics_pb2 import DescribeTopicsResponse  # noqa: E402
 
@@ -186,3 +186,29 @@ def test_producer_of_an_application_raises_for_a_rejected_record(broker, topic, 
 
     with pytest.raises(RecordsFailedError, match="1 of the records"), app.get_producer() as sender:
         sender.produce(f"{topic}-keyed", b"without a key")
+
+
+def test_results_follow_the_schemas_and_the_hash_of_their_topic(broker, topic, tmp_path):
+    output, users = f"{topic}.out", [User(f"user {number}", 30) for number in range(8)]
+    options = {"key_schema": "avro", "value_schema": "avro", "partitioner": crc32_partitioner}
+    with blocking.Admin(broker.grpc_address) as admin:
+        admin.create_topics([NewTopic(output, 6)])
+    with blocking.Producer(broker.grpc_address, **options) as producer:
+        for user in users:
+            producer.send(output, user, key=user)
+    with confluent.SchemaRegistryClient({"url": broker.schema_registry_url}) as client:
+        schema = json.loads(client.get_latest_version(f"{output}-key").schema.schema_str)
+        newer = confluent.Schema(json.dumps(schema | {"doc": "a new version"}), "AVRO")
+        client.register_schema(f"{output}-key", newer)
+    for user in users:
+        send(broker, topic, user)
+    app = Application(broker.kafka_address, consumer_group=topic, state_dir=tmp_path)
+    app.dataframe(app.topic(topic)).to_topic(app.topic(output), key=lambda user: user)
+
+    app.run(count=len(users), timeout=30)
+
+    with blocking.Consumer(
+        output, bootstrap_servers=broker.grpc_address, auto_offset_reset="earliest"
+    ) as consumer:
+        records = [consumer.getone() for _ in range(2 * len(users))]
+    assert len({(each.partition, each.key, each.value) for each in records}) == len(users)

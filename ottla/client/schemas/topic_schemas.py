@@ -58,7 +58,12 @@ class TopicSchemas:
         registry = self._registry()
         if not kept_id:
             return await version_of(registry, subject)
-        return WriterSchema(kept_id, subject, 0, await registry.resolved(kept_id), is_kept=True)
+        return await kept_schema(registry, subject, kept_id)
+
+
+async def kept_schema(registry: SchemaRegistry, subject: str, schema_id: int) -> WriterSchema:
+    """Fetch the schema that a topic's keys have."""
+    return WriterSchema(schema_id, subject, 0, await registry.resolved(schema_id), is_kept=True)
 
 
 async def version_of(

@@ -27,7 +27,7 @@ from ottla.client.schemas.errors import (
     SchemaRegistryUnavailableError,
 )
 from ottla.client.schemas.reading import registry_of
-from ottla.client.schemas.topic_schemas import TopicSchemas
+from ottla.client.schemas.topic_schemas import TopicSchemas, kept_schema
 from ottla.client.serialization import RAW_TYPES, protobuf_class
 from ottla.client.settings import ProducerSettings
 from ottla.model.contract import NO_SCHEMA, Contract
@@ -208,6 +208,9 @@ class SchemaWriter:
         encode = await self._own(subject, part, kind) if is_own else None
         if encode is not None and key_id and key_form(encode(content)) != key_id:
             encode = None
+        if encode is None and key_id and self._schemas is None:
+            kept = await kept_schema(self._registry, subject, key_id)
+            encode = _by_topic(_Fetched(kept, await self._registry.codec(key_id)), part, kind)
         if encode is None and (key_id or self._is_implied[part]):
             if (fetched := await self._fetch(topic, part)) is None:
                 return content

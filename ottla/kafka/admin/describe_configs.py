@@ -11,9 +11,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+import msgspec
+
 from ottla.cluster.api.admin import DescribedConfig
 from ottla.cluster.api.services import Services
 from ottla.config.addresses import Address
+from ottla.config.topic_settings import LEARNED_KEYS
 from ottla.kafka.admin.config_entries import (
     BROKER_LOGGER,
     TYPE_CODES,
@@ -23,6 +26,7 @@ from ottla.kafka.admin.config_entries import (
 from ottla.kafka.handling import Api, RequestContext
 from ottla.model.acls import CLUSTER, Operation
 from ottla.model.administration import ConfigResource, ConfigResourceType, ConfigSource
+from ottla.model.contract import CONTRACT_CLIENT_ID, CONTRACT_ENTRY
 from ottla.model.derived_topics import GRPC_SERVERS, has_internal_keys
 from ottla.model.errors import (
     InvalidRequestError,
@@ -57,6 +61,7 @@ class DescribeConfigsHandler:
     def __init__(self, services: Services) -> None:
         self._access = services.access
         self._configs = services.configs
+        self._contracts = services.contracts
         self._cluster = services.cluster
 
     async def __call__(
@@ -65,10 +70,28 @@ class DescribeConfigsHandler:
         """Answer for each resource, with a break for others among many."""
         response = DescribeConfigsResponse()
         async for resource in paced(request.resources[:DESCRIBED_RESOURCES_MAX]):
-            response.results.append(self._answer(context, resource, request))
+            response.results.append(result := self._answer(context, resource, request))
+            if context.client_id == CONTRACT_CLIENT_ID and not result.error_code:
+                await self._add_contract(result)
         for resource in request.resources[DESCRIBED_RESOURCES_MAX:]:
             response.results.append(_too_many(resource))
         return response
+
+    async def _add_contract(self, result: DescribeConfigsResult) -> None:
+        if self._contracts is None or result.resource_type != ConfigResourceType.TOPIC.value:
+            return
+        try:
+            contract = await self._contracts.contract(result.resource_name, "key")
+        except OttlaError as error:
+            result.error_code, result.error_message = error.code, str(error)
+            return
+        entry = DescribeConfigsResourceResult(
+            name=CONTRACT_ENTRY,
+            value=msgspec.json.encode(contract).decode(),
+            read_only=True,
+            config_source=ConfigSource.DEFAULT_CONFIG.value,
+        )
+        result.configs = [*result.configs, entry]
 
     def _answer(
         self,
@@ -159,11 +182,13 @@ def _entry(
     entry: DescribedConfig, request: DescribeConfigsRequest
 ) -> DescribeConfigsResourceResult:
     synonyms = entry.synonyms if request.include_synonyms else ()
+    # Tools copy a topic's own settings to Kafka, which rejects these, or report them as drift.
+    source = ConfigSource.DEFAULT_CONFIG if entry.key in LEARNED_KEYS else entry.source
     return DescribeConfigsResourceResult(
         name=entry.key,
         value=None if entry.is_sensitive else entry.value,
         read_only=entry.is_read_only,
-        config_source=entry.source.value,
+        config_source=source.value,
         is_sensitive=entry.is_sensitive,
         synonyms=[
             DescribeConfigsSynonym(

@@ -133,6 +133,15 @@ async def test_internal_topic_of_an_application_states_the_grpc_addresses(
     assert parse_addresses(entry.value)
 
 
+async def test_learned_setting_is_shown_as_a_default(kafka_server: AdminServer) -> None:
+    await kafka_server.create("web")
+    await change(kafka_server, TOPIC, "web", ("key.hash", SET, "crc32"))
+
+    entry = (await entries(kafka_server, TOPIC, "web"))["key.hash"]
+
+    assert (entry.value, entry.config_source) == ("crc32", 5)
+
+
 async def test_values_come_with_their_sources_and_synonyms(kafka_server: AdminServer) -> None:
     await kafka_server.create("web")
     await change(kafka_server, TOPIC, "web", ("retention.ms", SET, "5"))
