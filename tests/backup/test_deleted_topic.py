@@ -8,6 +8,7 @@ from contextlib import suppress
 import pytest
 
 from ottla.backup.errors import BackupError
+from ottla.backup.interim import Placement
 from ottla.backup.restore_deleted import restore_deleted
 from ottla.backup.restore_groups import offsets_in
 from ottla.backup.restore_topic import complete, restore_topic
@@ -93,6 +94,19 @@ async def test_later_records_join_the_earlier_ones_of_their_key(world, source, p
         own = [key for key in keys if place(key, 2) == number]
         found = [(each.key, each.value) for each in await source.records("web", number)]
         assert found == [(key, value) for value in (b"old", b"new") for key in own]
+
+
+async def test_keys_that_a_recreated_topic_hashed_otherwise_return_to_their_partitions(
+    world, source
+):
+    await source.create("users", 2, key_hash="crc32")
+    await world.back_up(source)
+    placement = Placement(world.select(topic="users", number=1))
+    keys = [b"key %d" % number for number in range(12)]
+
+    found = [placement.partition_of(key, partition_for_key(key, 2), 2) for key in keys]
+
+    assert found == [zlib.crc32(key) % 2 for key in keys]
 
 
 async def test_records_without_a_key_stay_in_the_interim_topic_of_a_compacted_one(world):

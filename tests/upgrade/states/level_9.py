@@ -4,6 +4,7 @@ import asyncio
 
 from ottla.client import Admin, Consumer, NewTopic, Producer, TopicSelection
 from ottla.client.admin.external_copies import report_copy
+from ottla.client.admin.queue_creation import own_configs
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.external_copies import CopyKind, ExternalCopy
 from ottla.model.queues import HELD_TOPICS
@@ -15,8 +16,16 @@ STOPPED = ExternalCopy(copy_id="l" * 16, kind=CopyKind.LOADER, name="stopped", t
 async def write(servers, kafka, brokers, round_):
     if not round_:
         await _erase_by_field(servers, brokers)
+        await _learn_a_contract(servers, brokers)
         async with Admin(servers) as admin:
             await admin.alter_configs({HOLDER: [ConfigChange(HELD_TOPICS, "held")]})
+
+
+async def _learn_a_contract(servers, brokers):
+    async with Admin(servers) as admin, Producer(servers) as producer:
+        await admin.create_topics([NewTopic("crc32", 6, brokers)])
+        await producer.send_and_wait("crc32", "value", key="c3", partition=3)
+        await producer.send_and_wait("crc32", "value", key="c3")
 
 
 async def _erase_by_field(servers, brokers):
@@ -35,8 +44,10 @@ async def _erase_by_field(servers, brokers):
 async def read(servers):
     async with Admin(servers) as admin:
         (status,) = await admin.describe_erasures(["seven"])
+        learned = await own_configs(admin, ConfigResource.topic("crc32"))
         (held,) = (await admin.describe_configs([HOLDER], keys=[HELD_TOPICS]))[HOLDER]
     assert held.value == "held"
+    assert (learned["key.hash"], learned["key.schema.id"]) == ("crc32", "0")
     async with Consumer(
         "by-field", bootstrap_servers=servers, auto_offset_reset="earliest"
     ) as reader:
