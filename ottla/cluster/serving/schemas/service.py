@@ -42,7 +42,7 @@ from ottla.controller.requests import (
 from ottla.controller.schemas import check_mode, check_subject_name
 from ottla.model.acls import Operation
 from ottla.model.errors import RefusedError, RequestTimedOutError
-from ottla.model.metadata_levels import CONTRACTS
+from ottla.model.metadata_levels import BARE_BYTES
 from ottla.model.registry import (
     IMPORT,
     LATEST,
@@ -362,7 +362,7 @@ class BrokerSchemaService:
         registry, subject = self._registry, candidate.subject
         level = CompatibilityLevel(registry.compatibility_of(subject))
         content = await candidate.content(registry)
-        if self._catch_up.image.metadata_level >= CONTRACTS:
+        if self._catch_up.image.metadata_level >= BARE_BYTES:
             content = _as_new(registry, content, schema_id, guid)
         compared: Sequence[StoredVersion] = ()
         if schema_id is None:
