@@ -2,8 +2,9 @@
 
 A broker's log is described as one logger, ``root``, whose level is that of ``diagnostics.level``.
 
-The internal topics of a stream application also state the brokers' gRPC addresses. An application
-that has only a Kafka address needs them for erasures, and may describe no other resource.
+The internal topics of stream applications and of Kafka Connect also state the brokers' gRPC
+addresses. An application or a loader that has only a Kafka address needs them for erasures, and may
+describe no other resource.
 """
 
 from __future__ import annotations
@@ -104,7 +105,7 @@ class DescribeConfigsHandler:
         )
         try:
             result.configs = self._described(requested, request)
-            if _is_of_application(requested):
+            if _states_grpc_servers(requested):
                 result.configs.append(self._grpc_servers(context.connection.listener))
         except OttlaError as error:
             # A broker that is not this one is a request gone astray; Kafka has no code for it.
@@ -157,10 +158,11 @@ class DescribeConfigsHandler:
         return _or_raise(result)
 
 
-def _is_of_application(requested: DescribeConfigsResource) -> bool:
+def _states_grpc_servers(requested: DescribeConfigsResource) -> bool:
     is_topic = requested.resource_type == ConfigResourceType.TOPIC.value
     is_whole = not requested.configuration_keys
-    return is_topic and is_whole and has_internal_keys(requested.resource_name)
+    name = requested.resource_name
+    return is_topic and is_whole and (has_internal_keys(name) or name.startswith("connect-"))
 
 
 def _too_many(requested: DescribeConfigsResource) -> DescribeConfigsResult:
