@@ -17,7 +17,6 @@ from typing import Any, Final
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
-    IsolationLevel,
     KafkaError,
     KafkaException,
     TopicCollection,
@@ -36,6 +35,7 @@ from ottla.model.stream_checkpoints import (
     mismatch,
     role_key,
 )
+from ottla.streams.progress import listed_offsets
 from ottla.streams.replay import Replay
 
 _log = logging.getLogger(__name__)
@@ -201,12 +201,8 @@ def _bounds(admin: AdminClient, assigned: Sequence[TopicPartition]) -> dict[tupl
     """Return the offsets that partitions have, including those of open transactions."""
 
     def offsets(which: OffsetSpec) -> dict[tuple[str, int], int]:
-        answers = admin.list_offsets(
-            {TopicPartition(each.topic, each.partition): which for each in assigned},
-            isolation_level=IsolationLevel.READ_UNCOMMITTED,
-            request_timeout=RESPONSE_TIMEOUT_S,
-        )
-        return {(at.topic, at.partition): each.result().offset for at, each in answers.items()}
+        asked = {TopicPartition(each.topic, each.partition): which for each in assigned}
+        return listed_offsets(admin, asked, RESPONSE_TIMEOUT_S)
 
     starts, ends = offsets(OffsetSpec.earliest()), offsets(OffsetSpec.latest())
     return {each: range(start, ends[each]) for each, start in starts.items()}

@@ -242,13 +242,28 @@ def is_end(message: Message) -> bool:
 def end_offsets(admin: AdminClient, topic: str, size: int) -> Offsets:
     """Return where the partitions end that have had records, open transactions included."""
     asked = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(size)}
-    answers = admin.list_offsets(
-        asked,
-        isolation_level=IsolationLevel.READ_UNCOMMITTED,
-        request_timeout=ANSWER_TIMEOUT_S,
-    )
-    ends = {(topic, each.partition): answer.result().offset for each, answer in answers.items()}
+    ends = listed_offsets(admin, asked, ANSWER_TIMEOUT_S)
     return {partition: end for partition, end in ends.items() if end > 0}
+
+
+def listed_offsets(
+    admin: AdminClient, asked: dict[TopicPartition, OffsetSpec], timeout_s: float
+) -> Offsets:
+    """Return offsets from the present leaders, including those of open transactions."""
+
+    def ask() -> Offsets:
+        answers = admin.list_offsets(
+            asked, isolation_level=IsolationLevel.READ_UNCOMMITTED, request_timeout=timeout_s
+        )
+        return {(at.topic, at.partition): each.result().offset for at, each in answers.items()}
+
+    try:
+        return ask()
+    except KafkaException:
+        # The admin client would keep asking a former leader until its metadata expires, in minutes.
+        for topic in {each.topic for each in asked}:
+            admin.list_topics(topic, timeout=timeout_s)
+        return ask()
 
 
 def with_records(consumer: Consumer, ends: Offsets, committed: Offsets) -> Offsets:
