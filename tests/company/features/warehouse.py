@@ -1,7 +1,10 @@
 """PostgreSQL is the source of the tables, and a loader copies them into a warehouse."""
 
 import os
+import re
+import signal
 import subprocess
+from contextlib import suppress
 
 import psycopg
 
@@ -128,6 +131,13 @@ class Warehouse(Feature):
             OTTLA_CONNECT_WORKER=f"http://127.0.0.1:{port}",
         )
         self._worker.start()
+        self.site.callback(self._kill_java)
+
+    def _kill_java(self):
+        """It has a process group of its own, and without brokers it is slow to stop."""
+        for pid in re.findall(r'"pid": ?(\d+)', self._worker.log.read_text())[-1:]:
+            with suppress(ProcessLookupError):
+                os.kill(int(pid), signal.SIGKILL)
 
     def _worker_is_starting(self):
         if '"pid"' not in (log := self._worker.log.read_text()):
