@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from ottla.erasing.fields import plain_content
 from ottla.erasing.origins import HEADER, Origin, fingerprints_of
 from ottla.model.replacing import replace
 
@@ -17,8 +18,6 @@ if TYPE_CHECKING:
 
 def origin_of(place: Origin, value: bytes | None) -> bytes:
     """Return the origin of a task, given what is known of its record apart from its value."""
-    from ottla.erasing.decoding import plain_content  # noqa: PLC0415 -- brings the schemas along
-
     fingerprints = fingerprints_of(plain_content(value))
     return replace(place, value_fingerprints=fingerprints).header()[1]
 

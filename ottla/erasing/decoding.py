@@ -8,7 +8,7 @@ from uuid import UUID
 
 from msgspec import Struct, field
 
-from ottla.erasing.celery_tasks import task_content
+from ottla.erasing.fields import plain_content
 from ottla.model.registry import Registry, SchemaContent
 from ottla.record.builder import Headers
 from ottla.schemas.cache import SchemaCache
@@ -20,24 +20,7 @@ from ottla.schemas.model import Reference, ResolvedSchema, Schema, resolve, sche
 KNOWN_IDS_MAX: Final = 64
 """The ids whose codecs one decoder finds without decompressing their schemas."""
 
-_JSON_STARTS: Final = ("{", "[", '"')
-"""Anything else is taken for plain text, so that the key ``1.10`` is not read as a number."""
-_ENVELOPE: Final = {"schema", "payload"}
-"""How Kafka Connect's JSON converter wraps a key or value if it includes schemas."""
-
 _CODECS: Final[SchemaCache[ResolvedSchema, Codec]] = SchemaCache()
-
-
-def plain_content(content: bytes | None) -> object:
-    """Return a key or value that is JSON; ``None`` if it is not."""
-    with suppress(ValueError, RecursionError):
-        text = (content or b"").decode("utf-8-sig").lstrip()
-        if text.startswith(_JSON_STARTS):
-            value = json.loads(text, strict=False)  # Unlike msgspec, it accepts NaN.
-            if not isinstance(value, dict):
-                return value
-            return value["payload"] if value.keys() == _ENVELOPE else task_content(value)
-    return None
 
 
 class StoredSchemas(Struct, frozen=True):

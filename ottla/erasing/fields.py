@@ -6,10 +6,30 @@ it, so one path can have several values. Values are compared as text, so 7, 7.0 
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Final
 
+from ottla.erasing.celery_tasks import task_content
+
 FINGERPRINT_BYTES: Final = 8
+
+_JSON_STARTS: Final = ("{", "[", '"')
+"""Anything else is taken for plain text, so that the key ``1.10`` is not read as a number."""
+_ENVELOPE: Final = {"schema", "payload"}
+"""How Kafka Connect's JSON converter wraps a key or value if it includes schemas."""
+
+
+def plain_content(content: bytes | None) -> object:
+    """Return a key or value that is JSON; ``None`` if it is not."""
+    with suppress(ValueError, RecursionError):
+        text = (content or b"").decode("utf-8-sig").lstrip()
+        if text.startswith(_JSON_STARTS):
+            value = json.loads(text, strict=False)  # Unlike msgspec, it accepts NaN.
+            if not isinstance(value, dict):
+                return value
+            return value["payload"] if value.keys() == _ENVELOPE else task_content(value)
+    return None
 
 
 def fields_of(content: object) -> Iterator[tuple[str, str]]:

@@ -12,8 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ottla.erasing.decoding import plain_content
-from ottla.erasing.fields import identity_of
+from ottla.erasing.fields import identity_of, plain_content
 from ottla.erasing.origins import HEADER_PREFIX, Origin, fingerprints_of
 
 _TIMES: Final = re.compile(rb"\|.{8}\|.{8}\Z", re.DOTALL)

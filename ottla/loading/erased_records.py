@@ -11,7 +11,7 @@ from uuid import UUID
 
 from msgspec.structs import replace
 
-from ottla.erasing.decoding import plain_content
+from ottla.erasing.fields import plain_content
 from ottla.erasing.origins import Origin, fingerprints_of
 from ottla.erasing.selectors import Selector, SelectorIndex
 from ottla.loading.decoding import Decoder

@@ -23,8 +23,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 from psycopg import Connection
 
-from ottla.erasing.decoding import plain_content
-from ottla.erasing.fields import fields_of, fingerprint, identity_of, text_of
+from ottla.erasing.fields import fields_of, fingerprint, identity_of, plain_content, text_of
 from ottla.erasing.origins import Origin, fingerprints_of
 from ottla.erasing.selectors import Selector, SelectorIndex
 from ottla.loading import row_origins

@@ -10,8 +10,7 @@ from typing import Final
 
 import msgspec
 
-from ottla.erasing.decoding import plain_content
-from ottla.erasing.fields import fingerprint, text_of
+from ottla.erasing.fields import fingerprint, plain_content, text_of
 from ottla.erasing.origins import fingerprints_of
 
 _FIELDS_MAX: Final = 16_384
@@ -26,7 +25,7 @@ def fingerprints_in(content: bytes | None, deserialized: object) -> bytes:
     if content.startswith(b"{") and len(content) <= _SMALL_BYTES_MAX:
         try:
             fields = msgspec.json.decode(content)
-            if "payload" not in fields:  # as in Kafka Connect's envelope
+            if "payload" not in fields and "body" not in fields:  # which envelopes have
                 return b"".join(starmap(_of_field, fields.items()))
         except TypeError:  # a nested value has no hash
             return fingerprints_of(fields)

@@ -20,8 +20,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ottla.erasing.decoding import plain_content
-from ottla.erasing.fields import FINGERPRINT_BYTES, identity_of
+from ottla.erasing.fields import FINGERPRINT_BYTES, identity_of, plain_content
 from ottla.erasing.origins import HEADER, HEADER_PREFIX, Origin, origins_in
 from ottla.streams.texts import texts_in
 

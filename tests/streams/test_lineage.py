@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.erasing.decoding import plain_content
+from ottla.erasing.fields import plain_content
 from ottla.erasing.origins import Origin, fingerprints_of
 
 pytestmark = pytest.mark.streams

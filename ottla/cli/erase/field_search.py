@@ -6,8 +6,7 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.client.schemas.decoder import Decoded, RecordDecoder
-from ottla.erasing.decoding import plain_content
-from ottla.erasing.fields import fields_of
+from ottla.erasing.fields import fields_of, plain_content
 from ottla.model.erasure_requests import TopicSelection
 from ottla.model.wording import counted, named
 from ottla.record.batch import RecordBatch
