@@ -199,6 +199,7 @@ def test_loader_is_moved_to_another_destination(reader):
 
         assert reader.server.run(f"\\c {name}\nSELECT count(*) FROM copies.users") == "100"
     reader.run("ottla connect remove moved")
+    reader.run("ottla erase forget moved --yes")  # or later erasures would wait for it
 
 
 def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):
