@@ -139,19 +139,8 @@ def restored_metadata(
     cluster_id = uuid5(_NAMESPACE, repr(options))
     version = source.version + 1
     brokers = {
-        broker_id: BrokerImage(
-            broker_id=broker_id,
-            broker_epoch=BrokerEpoch(version),
-            host="",
-            grpc_port=0,
-            rack="",
-            incarnation_id=bytes(16),
-            fenced=True,
-            directory_id=uuid5(cluster_id, str(broker_id)).bytes,
-            metadata_level=image.metadata_level,
-            reports_logs=True,
-        )
-        for broker_id in sorted(layout.brokers)
+        each: _stopped_broker(each, cluster_id, BrokerEpoch(version), image.metadata_level)
+        for each in sorted(layout.brokers)
     }
     topics, erased_epochs = {}, _erased_epochs(image)
     for rotation, backup in enumerate(manifest.topics):
@@ -196,6 +185,23 @@ def lowered_settings(broker_configs: Mapping[str, str], layout: Layout) -> dict[
         for key, value in broker_configs.items()
         if key.endswith(".replication.factor") and int(value) > count
     }
+
+
+def _stopped_broker(
+    broker_id: BrokerId, cluster_id: UUID, epoch: BrokerEpoch, metadata_level: int
+) -> BrokerImage:
+    return BrokerImage(
+        broker_id=broker_id,
+        broker_epoch=epoch,
+        host="",
+        grpc_port=0,
+        rack="",
+        incarnation_id=bytes(16),
+        fenced=True,
+        directory_id=uuid5(cluster_id, str(broker_id)).bytes,
+        metadata_level=metadata_level,
+        reports_logs=True,
+    )
 
 
 def _restored_registry(source: ClusterImage) -> Registry:
