@@ -26,7 +26,7 @@ from ottla.streams.old_rows import SweepStage
 from ottla.streams.set_aside import SetAside
 from ottla.streams.stages import Stage, header_list, input_partition, now_ms, set_input_partition
 from ottla.streams.stream_joins import LatestJoin, UnorderedIntervalJoin
-from ottla.streams.texts import Shape, values_in
+from ottla.streams.texts import Shape
 from ottla.streams.topics import compaction_lag_ms, has_rows
 from ottla.streams.topology import Topology
 from ottla.streams.traced_state import Kind
@@ -331,7 +331,7 @@ def _entering(step: Any, with_numbers: bool = False) -> Any:  # noqa: FBT001, FB
 
     @wraps(step)
     def enter(value: Any, *arguments: Any, **options: Any) -> Any:
-        current_trace().enter(values_in(value, with_numbers=with_numbers))
+        current_trace().enter(value, with_numbers=with_numbers)
         return step(value, *arguments, **options)
 
     return enter

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from ottla.erasing.fields import FINGERPRINT_BYTES, identity_of, plain_content
 from ottla.erasing.origins import HEADER, HEADER_PREFIX, Origin, origins_in
-from ottla.streams.texts import texts_in
+from ottla.streams.texts import texts_in, values_in
 
 type Origins = tuple[Origin, ...]
 type Quotes = Mapping[str, Origins]
@@ -83,8 +83,9 @@ class Trace:
     def __init__(self, find_lineage: Callable[[], Lineage] = Lineage) -> None:
         """The lineage is computed only if something of the record is stored."""
         self._find_lineage = find_lineage
+        self.value: object = None
+        """The one that entered the latest step with state."""
         self._texts: set[str] = set()
-        """Those of the value that entered the latest step with state."""
         self._carried: dict[str, Origins] = {}
         """The quotes that earlier steps have read from state, and may have added to the value."""
         self._recalled: dict[str, Origins] = {}
@@ -97,11 +98,11 @@ class Trace:
         """That of the record as it was read."""
         return self._find_lineage()
 
-    def enter(self, texts: set[str]) -> None:
-        """Note the texts of the value that a step with state receives."""
+    def enter(self, value: object, *, with_numbers: bool = False) -> None:
+        """Note the value that a step with state receives, before the step can change it."""
         if self._unmerged or self._recalled:
             self._carried, self._recalled = self._foreign_quotes(), {}
-        self._texts = texts
+        self.value, self._texts = value, values_in(value, with_numbers=with_numbers)
 
     def recall(self, quotes: Iterable[tuple[str, Origins]]) -> None:
         """Note the quotes of state that was read. They are iterated only if they are needed."""

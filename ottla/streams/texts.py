@@ -76,6 +76,7 @@ def texts_in(content: object, picked: AbstractSet[str] = _NONE) -> set[str]:
                 texts |= values_in(value[name], with_numbers=True)
         elif isinstance(value, _ARRAYS):
             pending += value
+    texts.discard("")
     return texts
 
 

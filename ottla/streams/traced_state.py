@@ -39,7 +39,7 @@ _REMAINDER_FAMILY: Final = "ottla.remainder"
 _REMAINDER_SUFFIX: Final = b"|remainder"
 _TIMES_BYTES: Final = len(encode_integer_pair(0, 0))
 _WHOLE: Final = ""
-"""Stands for the whole value among the quotes of a copy that has replaced another."""
+"""Stands for the whole value among the quotes of an entry that is the copy of a record."""
 _HEADERS: Final = msgspec.msgpack.Decoder(list[tuple[str, bytes]])
 
 type Place = tuple[str, bytes]
@@ -135,6 +135,8 @@ class Tracer:
 
     def without(self, value: bytes, texts: set[str]) -> object:
         """Return what is left of a stored aggregate without some of its texts."""
+        if _WHOLE in texts:
+            return GONE
         try:
             return without(self.partition._loads(value), texts, self.shape)
         except ValueError:  # a function has stored bytes in a format of its own
@@ -209,6 +211,8 @@ class Tracer:
             earlier = self.lineage_of_key(prefix)
         if self.shape.has_texts:
             quotes = trace.quotes_after(quotes, texts_in(value, self.shape.picked))
+        if value is trace.value and isinstance(value, dict) and self._kind is Kind.FUNCTION:
+            quotes = {**quotes, _WHOLE: trace.lineage.origins}  # with its numbers
         return Lineage(_origins_after(earlier), quotes)
 
     def _get(

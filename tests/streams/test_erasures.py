@@ -405,3 +405,21 @@ def test_the_state_of_a_partition_that_another_instance_has_is_erased(site):
 
         run_beside(app, steps)
     assert not holders(site)
+
+
+def test_a_record_that_a_function_stores_is_erased_even_if_it_has_only_numbers(site):
+    def swap(order, state):
+        previous = state.get("last")
+        state.set("last", order)
+        return {"previous": previous}
+
+    def swapping():
+        app = application(site)
+        app.dataframe(app.topic("orders")).apply(swap, stateful=True)
+        return app
+
+    site.send("orders", ("a", {"id": 1}, None), ("a", {"id": 2}, None))
+    run(swapping(), count=2)
+    erase(site, selections=[TopicSelection(topic="orders", path="id", values=("2",))])
+    site.send("orders", ("a", {"id": 3}, None))
+    assert run(swapping(), count=1) == [{"previous": None}]

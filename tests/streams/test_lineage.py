@@ -10,7 +10,7 @@ pytest.importorskip("quixstreams")
 
 from ottla.streams.fingerprints import fingerprints_in  # noqa: E402
 from ottla.streams.lineage import Lineage, Trace, shared  # noqa: E402
-from ottla.streams.texts import GONE, Shape, texts_in, values_in, without  # noqa: E402
+from ottla.streams.texts import GONE, Shape, texts_in, without  # noqa: E402
 
 ANN, BOB = "ann@example.com", "bob@example.com"
 
@@ -24,7 +24,7 @@ def origin(offset, key, topic="visits", **fields):
 
 def trace_of(own, value):
     trace = Trace(lambda: Lineage((own,)))
-    trace.enter(values_in(value))
+    trace.enter(value)
     return trace
 
 

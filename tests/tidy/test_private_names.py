@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
+from django.core.exceptions import ImproperlyConfigured
 
 from ottla.runtime.private_names import PRIVATE_NAMES, has_name
 
@@ -88,6 +89,8 @@ def classes_in(module):
     try:
         members = vars(import_module(module)).values()
     except ModuleNotFoundError:  # an extra with an environment of its own
+        return []
+    except ImproperlyConfigured:  # Django's models, which need a project
         return []
     # isinstance would load Django's lazy settings.
     return [each for each in members if issubclass(type(each), type) and each.__module__ == module]
