@@ -9,7 +9,6 @@ for each guard.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -60,6 +59,9 @@ class GuardedServices:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._access = services.access
+        self._indexed: object = None
+        self._users_by_folded_name: dict[str, list[str]] = {}
+        """Of the credentials in ``_indexed``, so that only a change of users lists them again."""
 
     async def create_topics(
         self, topics: Sequence[NewTopic], *, validate_only: bool, timeout_ms: int
@@ -99,7 +101,7 @@ class GuardedServices:
                 problem = unsupported_rule_problem(acl)
             else:
                 user = acl.principal.partition(":")[2]
-                problem = rule_problem(acl, users[user.casefold()]) or self._exemption(acl)
+                problem = rule_problem(acl, users.get(user.casefold(), ())) or self._exemption(acl)
             errors.append(_invalid(problem, "the rule cannot match: "))
         return await _perform(self._access.create_acls, acls, errors)
 
@@ -121,7 +123,8 @@ class GuardedServices:
     async def alter_quotas(self, wanted: QuotaChanges, *, force: bool) -> None:
         """A quota that cannot match can be removed, but is set only with ``force``."""
         if not force and any(value is not None for value in wanted.changes.values()):
-            alike = self._users(Operation.ALTER_CONFIGS)[(wanted.entity.user or "").casefold()]
+            users = self._users(Operation.ALTER_CONFIGS)
+            alike = users.get((wanted.entity.user or "").casefold(), ())
             if error := _invalid(quota_problem(wanted.entity, alike), "the quota cannot match: "):
                 raise error
         alter = self._services.administration.alter_client_quotas
@@ -129,14 +132,16 @@ class GuardedServices:
         if error is not None:
             raise error
 
-    def _users(self, operation: Operation) -> Mapping[str, list[str]]:
+    def _users(self, operation: Operation) -> Mapping[str, Sequence[str]]:
         """Check a right, and return the users that the caller may list, by case-folded name."""
         credentials = self._access.whole_image(operation).user_credentials
-        users: dict[str, list[str]] = defaultdict(list)
-        if Operation.DESCRIBE in self._access.operations(CLUSTER):
+        if Operation.DESCRIBE not in self._access.operations(CLUSTER):
+            return {}
+        if credentials is not self._indexed:
+            self._indexed, self._users_by_folded_name = credentials, {}
             for each in credentials:
-                users[each.user.casefold()].append(each.user)
-        return users
+                self._users_by_folded_name.setdefault(each.user.casefold(), []).append(each.user)
+        return self._users_by_folded_name
 
     def _exemption(self, acl: Acl) -> str | None:
         if acl.permission is Permission.DENY:

@@ -153,7 +153,9 @@ async def put_together(**settings: str) -> dict[str, object]:
     """Return what is in the parts of a broker."""
     async with assembled(**settings) as (broker, parts, config, disk):
         delivery = wire_delivery(parts, config, broker._gate)
-        served = services(parts, config, delivery, gate=broker._gate, clock=broker._clock)
+        served = services(
+            parts, config, delivery, broker._schemas, gate=broker._gate, clock=broker._clock
+        )
         grpc_servers(config, parts, served, broker._calls)
         server = await broker._bind_kafka()
         server.serve(broker._kafka_apis(parts, served), served.quotas)

@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 
+from ottla.backup.restore_topic import complete
 from ottla.client import Consumer
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.mirror.errors import MirrorError, PartialOffsetsError
@@ -86,7 +87,9 @@ async def test_topic_of_the_same_name_blocks_until_it_is_deleted(move, web, writ
 @pytest.mark.parametrize("automatic", [{}, {"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
 async def test_topic_of_the_same_name_blocks_even_if_both_are_empty(move, web, automatic):
     move.old.create("other", cleanup_policy="compact")
-    await move.new.create("other", **automatic)
+    # Only a restored topic may have a minimum of two replicas on one broker.
+    await move.new.create("other", restore_incomplete="true", **automatic)
+    await complete(move.new.admin, *await move.new.admin.describe_topics(["other"]))
 
     assert "another topic of that name" in await blocker(move)
 

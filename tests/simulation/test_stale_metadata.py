@@ -8,6 +8,8 @@ from ottla.simulation.workloads.clients.conversation import AskMetadata
 from tests.simulation.small_cluster import running_cluster
 
 ONSET_MAX_MS = 4_500
+ELECTION_LAG_MAX_MS = 1_000
+"""An isolated broker only presumes that it is replaced, so the election may come a little later."""
 
 
 @pytest.fixture
@@ -42,7 +44,7 @@ def test_isolated_broker_fails_its_writers_until_it_is_back(cluster, controller)
     cluster.until(lambda: waiting, ONSET_MAX_MS)
 
     assert isinstance(waiting[0], StaleMetadataError)
-    assert not cluster.led_by(machine), "the others must have the new leaders by now"
+    cluster.until(lambda: not cluster.led_by(machine), ELECTION_LAG_MAX_MS)
     machine.network.heal()
     cluster.until(lambda: cluster.led_by(machine) == [web], 30_000)
     assert cluster.is_acknowledged(web)

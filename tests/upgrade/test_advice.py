@@ -8,11 +8,15 @@ import pytest
 from ottla.client.blocking import Admin
 from ottla.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.controller.erasures import reached_topics
+from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
+from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.errors import OttlaError
 from ottla.model.image import ClusterImage
+from ottla.model.queues import HELD_TOPICS
 from ottla.model.replacing import replace
 from ottla.testing.broker_process import BrokerDidNotStartError
 from tests.advice.conftest import user  # noqa: F401 -- a fixture
+from tests.controller.metadata import Metadata
 from tests.polling import wait_until
 from tests.upgrade.release import LATEST
 from tests.upgrade.samples import Sample, archive_settings, releases_with
@@ -34,6 +38,14 @@ def sample(tmp_path):
     return Sample.unpack(PREVIOUS, "archive", tmp_path / "sample")
 
 
+def rejection_of_held_topics():
+    metadata = Metadata(of_first_version=True)
+    change = ConfigChange(HELD_TOPICS, "web", ConfigOperation.APPEND)
+    wanted = ConfigChanges(name="workers", changes=(change,))
+    (result,) = metadata.submit(AlterGroupConfigs(groups=(wanted,)))
+    return str(result.error)
+
+
 def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F811
     cluster = sample.cluster(old)
     cluster.settings |= archive_settings(sample.folder)
@@ -50,6 +62,10 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
             reached_topics(ClusterImage(cluster_id="", metadata_level=sample.level), ["web"])
         blocked = str(early.value)
         assert command == user.copy("model/erasure_requests.py", "cluster finish-upgrade", blocked)
+        blocked = rejection_of_held_topics()
+        assert command == user.copy(
+            "controller/group_configs.py", "cluster finish-upgrade", blocked
+        )
 
         with user.resolving(
             "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"
