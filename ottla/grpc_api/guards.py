@@ -17,6 +17,7 @@ from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.services import Services
 from ottla.config.setting_rules import MIN_INSYNC, min_insync_problem
 from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.controller.indexes import has_password
 from ottla.controller.requests import (
     AclResult,
     CreatedTopic,
@@ -39,6 +40,7 @@ from ottla.model.errors import (
     Result,
 )
 from ottla.model.image import ClusterImage
+from ottla.model.shared_map import changed_keys
 from ottla.model.unmatchable import (
     lockout_problem,
     new_user_problem,
@@ -47,7 +49,7 @@ from ottla.model.unmatchable import (
     super_user_problem,
     unsupported_rule_problem,
 )
-from ottla.model.users import ScramMechanism, UserMechanism
+from ottla.model.users import ScramCredential, ScramMechanism, UserMechanism
 from ottla.runtime.scheduler import paced
 
 type _Alteration = tuple[ConfigResource, Sequence[ConfigChange]]
@@ -59,9 +61,9 @@ class GuardedServices:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._access = services.access
-        self._indexed: object = None
+        self._indexed: Mapping[UserMechanism, ScramCredential] = {}
         self._users_by_folded_name: dict[str, list[str]] = {}
-        """Of the credentials in ``_indexed``, so that only a change of users lists them again."""
+        """Of the credentials in ``_indexed``, so that no request lists all users."""
 
     async def create_topics(
         self, topics: Sequence[NewTopic], *, validate_only: bool, timeout_ms: int
@@ -137,10 +139,11 @@ class GuardedServices:
         credentials = self._access.whole_image(operation).user_credentials
         if Operation.DESCRIBE not in self._access.operations(CLUSTER):
             return {}
-        if credentials is not self._indexed:
-            self._indexed, self._users_by_folded_name = credentials, {}
-            for each in credentials:
-                self._users_by_folded_name.setdefault(each.user.casefold(), []).append(each.user)
+        for user in {each.user for each in changed_keys(self._indexed, credentials)}:
+            alike = {*self._users_by_folded_name.pop(user.casefold(), ()), user}
+            if present := sorted(each for each in alike if has_password(credentials, each)):
+                self._users_by_folded_name[user.casefold()] = present
+        self._indexed = credentials
         return self._users_by_folded_name
 
     def _exemption(self, acl: Acl) -> str | None:
