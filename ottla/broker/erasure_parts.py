@@ -49,7 +49,12 @@ class ErasureParts:
         self._led_here = partial(led_here, replicas, gate, groups.shards)
         self.kept: Final = kept
         self.holdings: Final = Holdings(
-            control.metadata, archive, eraser.holdings, eraser.cached, kept.holdings
+            control.metadata,
+            archive,
+            eraser.holdings,
+            eraser.cached,
+            kept.holdings,
+            kept.journal_holdings,
         )
         self.servicer: Final = ErasurePeersServicer(
             control.broker_id, self._led_here, self.holdings

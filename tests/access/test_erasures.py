@@ -18,6 +18,7 @@ from ottla.model.errors import (
     UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
+from ottla.storage.journal.journal import UNREADABLE_DIRECTORY
 from tests.access.secured_broker import GROUP, PASSWORD, TOPIC, USER, SecuredBroker, rule
 from tests.events import events  # noqa: F401
 
@@ -186,3 +187,20 @@ async def test_keys_never_apply_to_the_internal_topics_of_an_application(broker)
     assert [each.name for each in status.topics] == [TOPIC]
     with pytest.raises(InvalidRequestError, match="name the application's input topics"):
         await broker.admin.erase(["changelog__app"], keys=[b"7"])
+
+
+async def test_erasure_is_not_done_while_a_journal_with_a_bad_sector_is_kept(broker):
+    async def reasons():
+        (status,) = await broker.admin.describe_erasures()
+        return [each.reason for each in status.holders if UNREADABLE_DIRECTORY in each.reason]
+
+    disk, kept = (
+        broker.broker._file_system,
+        broker.broker._config.storage.log_dir / UNREADABLE_DIRECTORY,
+    )
+    await broker.admin.erase([TOPIC], keys=[KEY])
+
+    disk.make_directory(kept)
+    assert await reasons() == [f"remove {kept} once no partition is under-replicated"]
+    disk.remove(kept)
+    assert await reasons() == []

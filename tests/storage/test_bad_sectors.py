@@ -144,4 +144,5 @@ def test_journal_with_a_bad_sector_is_replayed_up_to_it_and_kept():
     assert log.recovery.condition is LogCondition.SUSPECT
     assert log.recovery.replayed_bytes
     assert {name: disk.stored(kept / name) for name in disk.list(kept)} == files
+    assert broker.manager.kept.unreadable_journal() == kept
     assert disk.failed_reads <= 4

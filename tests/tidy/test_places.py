@@ -35,7 +35,7 @@ PLACES = {
         "storage/log/splitting.py",
         "storage/segment/segment.py",
     ),
-    "the journal": ("storage/journal/journal.py",),
+    "the journal": ("storage/directory/journal_recovery.py", "storage/journal/journal.py"),
     "kept directories": (
         "storage/directory/kept_erasing.py",
         "storage/directory/kept_records.py",
@@ -120,7 +120,6 @@ OTHERS = {
         "storage/directory/claim.py",
         "storage/directory/copy_detection.py",
         "storage/directory/disk_probe.py",
-        "storage/directory/journal_recovery.py",
         "storage/directory/log_manager.py",
         "storage/directory/quorum_voters.py",
         "storage/log/compaction_note.py",

@@ -22,6 +22,7 @@ from ottla.simulation.checks.jobs import JobId, Jobs, Moment
 from ottla.simulation.checks.recovery import logs_of
 from ottla.simulation.checks.restored import Source
 from ottla.simulation.checks.table import Table
+from ottla.simulation.machines.node import DATA
 from ottla.simulation.workloads.changers import Changes
 from ottla.simulation.workloads.clients.applications import CoroutineClient
 from ottla.simulation.workloads.clients.erasure_clients import (
@@ -40,6 +41,7 @@ from ottla.simulation.workloads.queue_workload import QueueWorkload
 from ottla.simulation.workloads.service_workload import Plan, partitions_of
 from ottla.simulation.workloads.workload import Site
 from ottla.simulation.world import Violation, World
+from ottla.storage.journal.journal import UNREADABLE_DIRECTORY
 
 DONE_MAX_MS: Final = 60_000
 """After recovery. It covers a sweep of the archive, and the retries of a broker that backs off."""
@@ -157,6 +159,13 @@ class ErasureWorkload:
                 return f"the scheduled record {value!r} is not delivered"
         return self._queue.missing()
 
+    def _remove_unreadable_journals(self) -> None:
+        """Do what the status of an erasure asks of the operator."""
+        for machine in self._plan.machines:
+            if machine.disk.exists(path := DATA / UNREADABLE_DIRECTORY):
+                machine.disk.remove(path)
+                machine.disk.sync_directory(DATA)
+
     def _committed(self) -> dict[TopicPartition, dict[Offset, bytes]]:
         ledger = self._plan.invariants.ledger
         partitions = partitions_of(self._plan.topics)
@@ -170,6 +179,7 @@ class ErasureWorkload:
         """Time passes, so the workloads whose ``values`` could change must come first."""
         del values
         world = self._world
+        self._remove_unreadable_journals()
         world.run_until_nothing(self._undone, DONE_MAX_MS, "ErasureIsDone")
         world.run_until_nothing(self.missing, LAST_STEP_MAX_MS, "Recovers")
         self._last_reader.start()

@@ -36,6 +36,7 @@ from ottla.storage.directory.partition_directories import (
 from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.directory.partition_metadata import read_topic_id
 from ottla.storage.io_errors import storage_error
+from ottla.storage.journal.journal import UNREADABLE_DIRECTORY
 from ottla.storage.log.erasure_note import ErasedTo, ErasureNote
 from ottla.storage.log.log import PartitionLog
 
@@ -141,6 +142,11 @@ class KeptDirectories:
         self._file_system.sync_directory(self._directory)  # or a crash could undo its removal
         if kept is not None:
             kept.erasures_applied = unerased.count
+
+    def unreadable_journal(self) -> Path | None:
+        """Return the journal that is kept after a bad sector, if any. Waits for the disk."""
+        path = self._directory / UNREADABLE_DIRECTORY
+        return path if self._file_system.exists(path) else None
 
     def strays(self) -> tuple[Path, ...]:
         """List the stray directories that are left for the operator; raises :exc:`OSError`."""

@@ -50,6 +50,17 @@ class KeptEraser:
                 failures[unerased.path.name] = error
         self._failures = failures
 
+    async def journal_holdings(self, erasures: Sequence[Erasure]) -> list[Holding]:
+        """Return the kept journal for each erasure. It cannot be rewritten, and may be needed."""
+        loop = asyncio.get_running_loop()
+        path = await loop.run_in_executor(self._log_thread, self._kept.unreadable_journal)
+        reason = f"remove {path} once no partition is under-replicated"
+        return [
+            Holding(erasure_id=each.erasure_id, place=HolderKind.JOURNAL, reason=reason)
+            for each in erasures
+            if path is not None
+        ]
+
     async def holdings(self, erasures: Sequence[Erasure]) -> list[Holding]:
         """Return the directories to which one of ``erasures`` is not applied yet."""
         ids = {each.erasure_id for each in erasures}
