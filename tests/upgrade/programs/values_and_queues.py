@@ -154,11 +154,8 @@ def queues(servers, admin):
         {1, 3},
         1,
     )
-    assert (first.key, first.value, list(first.headers)) == (
-        b"k",
-        b'{"title":"bad","copies":1}',
-        [("h", b"v")],
-    )
+    headers = [each for each in first.headers if each[0] != "ottla.types"]
+    assert (first.key, first.value, headers) == (b"k", b'{"title":"bad","copies":1}', [("h", b"v")])
     assert "bad key" in first.cause and first.size_bytes > 0 and first.timestamp_ms > 0
     resent = admin.resend_dead_letters("jobs", [first.id])
     assert isinstance(resent, Resolution) and resent.count == 1 and not resent.skipped
