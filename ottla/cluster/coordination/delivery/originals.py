@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.windows import Window
-from ottla.cluster.replicas.erasure.progress import first_unapplied, key_of
+from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.erasing.filter import Eraser
 from ottla.model.errors import OffsetNotAvailableError, OttlaError
@@ -54,8 +54,6 @@ async def read_originals(
     end = min(end, first + RECORDS_AT_ONCE_MAX)
     if first < hosted.start_offset:
         return Originals(range(first, min(end, hosted.start_offset)), {}, is_complete=False)
-    index = context.metadata.erasures
-    applied = first_unapplied(index, hosted)
     window = await source.window_at(first, read_bytes=_READ_BYTES, is_first=True, reservation=None)
     is_archived = first < hosted.local_start_offset
     if window is None and is_archived:
@@ -71,9 +69,8 @@ async def read_originals(
         return Originals(range(first, min(end, run_first)), {})
     offsets, threads = range(first, min(end, run_end)), context.threads
     batches = await window.batches_of([AcquiredRange(first, offsets.stop, 0)], threads)
-    erasures = index.to_apply(
-        key_of(hosted), first=0 if is_archived else applied, from_offset=first
-    )
+    # The window may be older than an erasure that the log has finished.
+    erasures = context.metadata.erasures.to_apply(key_of(hosted), from_offset=first)
     decode = partial(_decoded, batches, offsets, erasures.eraser())
     return await decode_off_loop(sum(map(len, batches)), decode, threads)
 
