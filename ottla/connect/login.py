@@ -1,6 +1,6 @@
 """The password of a worker's REST interface, which ``Login.java`` checks.
 
-Whoever reaches that interface acts with the worker's rights in the cluster and on its machine. So
+A client of that interface acts with the worker's rights in the cluster and on its machine. So
 the worker of a secured cluster makes up a password, in a file that only its own account can read.
 Other accounts and machines get it through an environment variable.
 """

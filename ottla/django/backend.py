@@ -40,7 +40,7 @@ from ottla.django.options import (
     stores_results,
     worker_options,
 )
-from ottla.django.outbox import Header
+from ottla.django.outbox import Header, unsent_row
 from ottla.django.records import TaskRecord, decode, encode, import_task
 from ottla.django.results import (
     Results,
@@ -156,7 +156,11 @@ class OttlaBackend(BaseTaskBackend):
                 f"TASKS[{self.alias!r}] does not store results; set {STORE_RESULTS} to True in its "
                 "OPTIONS"
             )
-        if (state := self._results.load(result_id)) is None:
+        state = self._results.load(result_id)
+        if state is None and (row := unsent_row(result_id, self.alias)) is not None:
+            state = state_of(decode(bytes(row.value)), row.queue_name)
+        # A task that was sent meanwhile has got its state before it left the outbox.
+        if (state := state or self._results.load(result_id)) is None:
             raise TaskResultDoesNotExist(result_id)
         return result_of(task_of(state, self.alias), state, self.alias)
 

@@ -95,6 +95,10 @@ class Outbox:
             elif row:
                 yield row
 
+    def unsent(self, task_id: str, backend: str) -> Any:
+        """Return the row of a task that may not be in its queue yet; ``None`` if there is none."""
+        return self._rows.filter(id=task_id, backend=backend, value__isnull=False).first()
+
     def start(self, task_id: str, copy: int) -> bool:
         """Return whether this copy of a task is the one that runs."""
         row = self._rows.filter(id=task_id)
@@ -116,6 +120,12 @@ def is_duplicate(task_id: str, headers: Iterable[tuple[str, bytes | None]]) -> b
     if not copy.isdecimal() or database not in connections or not has_outbox(database):
         return False  # A worker may have other databases than the sender.
     return not Outbox(database).start(task_id, int(copy))
+
+
+def unsent_row(task_id: str, backend: str) -> Any:
+    """Return the row of a task that waits in any database; ``None`` if there is none."""
+    databases = filter(has_outbox, connections) if apps.is_installed("ottla.django") else ()
+    return next(filter(None, (Outbox(each).unsent(task_id, backend) for each in databases)), None)
 
 
 def model() -> Any:
