@@ -12,6 +12,7 @@ from ottla.backup.erasure_scope import Meaning
 from ottla.backup.errors import BackupError, DoubtfulErasureError
 from ottla.backup.manifest import TopicBackup
 from ottla.erasing.filter import Eraser
+from ottla.erasing.job_errors import HasJobs
 from ottla.erasing.origins import Decode
 from ottla.model.erasures import Erasure
 from ottla.model.ids import TopicId
@@ -67,9 +68,10 @@ class RestoreErasures:
         )
         return replace(erasure, topics=tuple(topics))
 
-    def eraser(self, topic: TopicBackup, partition: int) -> Eraser:
+    def eraser(self, topic: TopicBackup, partition: int, has_jobs: HasJobs | None = None) -> Eraser:
         """Return the filter of one partition."""
-        return self._eraser(_unapplied(self._applied, topic, partition), topic, partition)
+        erasures, topic_id = _unapplied(self._applied, topic, partition), TopicId(topic.topic_id)
+        return Eraser(erasures, topic_id, partition, self._decode, has_jobs=has_jobs)
 
     def _eraser(self, erasures: Iterable[Erasure], topic: TopicBackup, partition: int) -> Eraser:
         return Eraser(erasures, TopicId(topic.topic_id), partition, self._decode)

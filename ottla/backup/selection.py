@@ -26,6 +26,7 @@ from ottla.backup.maintenance import Advance
 from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
 from ottla.backup.metadata import decode_metadata, upgraded_for_erasures
 from ottla.backup.restore_erasures import Decisions, RestoreErasures
+from ottla.backup.restored_jobs import RestoredJobs
 from ottla.backup.store import BackupStore
 from ottla.client.admin.stakes.topic_records import SOON_MS
 from ottla.config.key_index_rules import ExistingTopic, check_key_index, missing_defaults
@@ -176,7 +177,17 @@ class Selection:
         }
 
     def _eraser(self, chunk: Chunk) -> Eraser:
-        return self._restore_erasures().eraser(*self._owners[chunk.file])
+        return self._restore_erasures().eraser(*self._owners[chunk.file], self._jobs.includes)
+
+    @cached_property
+    def _jobs(self) -> RestoredJobs:
+        """A skipped chunk does not show which of its jobs are erased."""
+        whole = (it for it in self.topics if all(c.file not in self.skipped for c in it.chunks()))
+        return RestoredJobs(
+            whole,
+            lambda topic, number: self._restore_erasures().eraser(topic, number),
+            lambda chunk: batches_in(self._read(chunk)),
+        )
 
     def _lacks(self) -> list[str]:
         has_transactions = any(c.has_transactions for each in self.topics for c in each.chunks())

@@ -22,7 +22,7 @@ from zlib import crc32
 
 from ottla.erasing.digests import HINT_MASK, digest_of, hint_of
 from ottla.erasing.guessed_origins import guess_origins
-from ottla.erasing.job_errors import batch_without_errors
+from ottla.erasing.job_errors import HasJobs, batch_without_errors
 from ottla.erasing.origins import Decode, Origin, fingerprints_of, origins_in
 from ottla.erasing.rules import Rule, rules_of
 from ottla.erasing.selectors import SelectorIndex
@@ -56,13 +56,15 @@ class Eraser:
         decode: Decode,
         *,
         takes_due: bool = False,
+        has_jobs: HasJobs | None = None,
     ) -> None:
         """Erasures of other partitions are ignored. Only those of a field call ``decode``.
 
         With ``takes_due``, a range erases all scheduled records for its topics that were due when
-        it was requested, because any of them may have been delivered into it.
+        it was requested, because any of them may have been delivered into it. Without
+        ``has_jobs``, all errors of jobs are removed.
         """
-        self._decode = decode
+        self._decode, self._has_jobs = decode, has_jobs
         self._rules = list(rules_of(erasures, topic_id, partition, takes_due=takes_due))
         self.end_offset: Final = max((rule.reach.end_offset for rule in self._rules), default=0)
         """No record from this offset on is erased."""
@@ -102,7 +104,7 @@ class Eraser:
         if not self._covers(header):
             return batch
         if ReachKind.JOB_ERRORS in self._by_kind:
-            return batch_without_errors(batch)
+            return batch_without_errors(batch, self._has_jobs)
         if any(rule.takes_all(header) and rule.covers(header) for rule in self._ranges):
             return without_records(batch)
         erased = self._erased(batch)

@@ -21,6 +21,7 @@ class Selector:
         """The path of the field that is compared; empty if keys are, or nothing is."""
         self.digests = split(self._selection.digests, DIGEST_BYTES)
         """Empty if it selects a range, whatever the records have."""
+        self._last_found: bytes | None = None
 
     def selects(self, origin: Origin, *, is_earlier: bool = False) -> bool:
         """Return whether the record meets all conditions.
@@ -62,7 +63,9 @@ class Selector:
 
     def has(self, content: bytes) -> bool:
         """Return whether a key is selected; with a :attr:`field`, whether a fingerprint is."""
-        return digest_of(content, self.erasure.salt) in self.digests
+        if content != self._last_found and digest_of(content, self.erasure.salt) in self.digests:
+            self._last_found = content
+        return content == self._last_found
 
     def has_identity(self, identity: bytes) -> bool:
         """Return whether a selected key has this :func:`~ottla.erasing.fields.identity_of`."""
