@@ -350,7 +350,7 @@ class OttlaChannel(RoutingChannel):
             envelope["properties"]["delivery_tag"] = tag
             envelope["properties"]["delivery_info"]["redelivered"] = attempt > 1
             if origin:
-                origins.attach(envelope["properties"], origin)
+                origins.attach(envelope, origin)
             message = self.Message(envelope, channel=self)
         except (ValueError, TypeError, LookupError, AttributeError, RecursionError) as error:
             cause = f"it has no {error}" if isinstance(error, KeyError) else why_invalid(error)

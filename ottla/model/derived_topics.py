@@ -7,11 +7,13 @@ GRPC_SERVERS: Final = "ottla.grpc.servers"
 
 _STATE_PREFIXES: Final = ("changelog__", "repartition__")
 _SET_ASIDE_PREFIXES: Final = ("late__", "unmatched__")
+_CELERY_SUFFIXES: Final = ("celery---events", "celery---replies", "celery---results")
 
 
 def is_derived(name: str) -> bool:
     """Return whether the records of a topic may have origins."""
-    return name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES) or has_results(name)
+    is_of_application = name.startswith(_STATE_PREFIXES + _SET_ASIDE_PREFIXES)
+    return is_of_application or has_results(name) or name.endswith(_CELERY_SUFFIXES)
 
 
 def has_results(name: str) -> bool:

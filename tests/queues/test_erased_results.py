@@ -1,5 +1,6 @@
 """The results of an erased job leave their topic, also if the job is running, and no others do."""
 
+import base64
 import json
 from types import SimpleNamespace
 
@@ -104,6 +105,29 @@ def test_results_errors_and_chords_of_celery_are_erased_with_their_jobs(site):
         "PENDING"
     }
     assert all(site.app.AsyncResult(each.id).ready() for each in results[KEPT])
+
+
+@pytest.mark.slow
+def test_events_and_replies_of_celery_are_erased_with_their_jobs(ottla_shared_broker, tmp_path):
+    def names(topic):
+        options = {"bootstrap_servers": site.address, "auto_offset_reset": "earliest"}
+        with Consumer(f"celery---{topic}", **options) as consumer:
+            text = b""
+            while records := consumer.getmany(timeout_ms=1000):
+                bodies = (json.loads(x.value)["body"] for its in records.values() for x in its)
+                text += b"".join(map(base64.b64decode, bodies))
+        return {name for name in (ERASED, KEPT) if name.encode() in text}
+
+    with Site(ottla_shared_broker.grpc, tmp_path) as site, Admin(site.address) as site.admin:
+        site.app.conf.update(result_backend="rpc://", task_send_sent_event=True)
+        with site.worker("--task-events", BACKEND="rpc://"):
+            for name in (ERASED, KEPT):
+                site.send("echo", [name]).get(timeout=60)
+        assert names("events") == names("results") == {ERASED, KEPT}
+
+        erase_where(site, "args")
+
+    assert names("events") == names("results") == {KEPT}
 
 
 @pytest.mark.slow

@@ -21,6 +21,7 @@ from ottla.celery._internal.topics import Topics
 from ottla.client.admin.session import session_of
 from ottla.client.clock import monotonic_ms
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
+from ottla.client.job_origins import origin_headers
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import (
@@ -291,7 +292,10 @@ def unconfirmed(error: OttlaError) -> UnconfirmedError:
 async def _send(producer: TaskProducer, topic: str, message: requests.Outgoing) -> RecordHandle:
     if isinstance(message, requests.ToStream):
         timing = await producer.timing(None)
-        return await producer.send(topic, message.value, key=message.key, partition=0, **timing)
+        headers = origin_headers(message.origins)
+        return await producer.send(
+            topic, message.value, key=message.key, headers=headers, partition=0, **timing
+        )
     timing = await producer.timing(message.due_ms)
     return await producer.send(
         topic, message.value, headers=_headers(message), schedule_id=message.task_id, **timing

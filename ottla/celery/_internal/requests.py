@@ -31,6 +31,8 @@ class ToStream(_Request, frozen=True):
     stream: Stream
     key: str
     value: bytes
+    origins: tuple[bytes, ...] = ()
+    """Those of the tasks that it reports on."""
 
 
 Outgoing = ToQueue | ToStream

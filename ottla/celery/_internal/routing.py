@@ -404,7 +404,7 @@ class RoutingChannel(virtual.Channel):
                 queues = queues or self._fallback(message, exchange, routing_key)
                 return [self._to_queue(queue, message) for queue in queues]
         key = f"{exchange}/{routing_key or ''}"
-        return [requests.ToStream(stream or "broadcast", key, envelopes.encode(message))]
+        return [_to_stream(stream or "broadcast", key, message)]
 
     def _next_delivery_tag(self) -> str:
         """The receiving channel assigns the tag. kombu's UUID would cost a system call."""
@@ -415,13 +415,14 @@ class RoutingChannel(virtual.Channel):
 
     def _put_fanout(self, exchange: str, message: Message, routing_key: str, **_: Any) -> None:
         stream, key = self._stream_of(exchange) or "broadcast", f"{exchange}/{routing_key or ''}"
-        broadcast = requests.ToStream(stream, key, envelopes.encode(message))
-        self.publisher.perform(requests.Publish([broadcast]))
+        self.publisher.perform(requests.Publish([_to_stream(stream, key, message)]))
 
     def _to_queue(self, queue: str, message: Message) -> requests.Outgoing:
         if "task" not in message["headers"] and (address := self.reply_address(queue)):
-            return requests.ToStream(*address, envelopes.encode(message))
-        return envelopes.to_queue(self.publisher.layout, queue, message)
+            return _to_stream(*address, message)
+        record = envelopes.to_queue(self.publisher.layout, queue, message)
+        origins.note_sent(message, self.publisher.layout, record)
+        return record
 
     def _matching(self, bindings: list[tuple[str, str, str, str]], routing_key: str) -> list[str]:
         found: set[str] = set()
@@ -442,3 +443,8 @@ class RoutingChannel(virtual.Channel):
                 "the task would be lost; specify the task's queue, or start its worker first"
             )
         return []
+
+
+def _to_stream(stream: names.Stream, key: str, message: Message) -> requests.ToStream:
+    sources = () if stream in {"control", "broadcast"} else origins.reported_by(message)
+    return requests.ToStream(stream, key, envelopes.encode(message), sources)
