@@ -21,6 +21,7 @@ of the source cannot commit a transaction of which the backup has only a part.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 from uuid import UUID, uuid5
@@ -231,13 +232,12 @@ def _replicas(
 
 def _erased_epochs(image: ClusterImage) -> dict[tuple[TopicId, int], int]:
     """Return the last leader epoch that an erasure reaches, by partition."""
-    reached = sorted(
-        (reach.leader_epoch, topic.topic_id, reach.partition)
-        for erasure in image.erasures
-        for topic in erasure.topics
-        for reach in topic.partitions
-    )
-    return {(topic_id, number): epoch for epoch, topic_id, number in reached}
+    epochs: defaultdict[TopicId, dict[int, int]] = defaultdict(dict)
+    for topic in (topic for erasure in image.erasures for topic in erasure.topics):
+        its = epochs[topic.topic_id]
+        for reach in topic.partitions:
+            its[reach.partition] = max(reach.leader_epoch, its.get(reach.partition, 0))
+    return {(topic_id, n): epoch for topic_id, its in epochs.items() for n, epoch in its.items()}
 
 
 def _stopped(

@@ -4,9 +4,10 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from uuid import UUID
 
-from ottla.backup.manifest import Chunk, TopicBackup
+from ottla.backup.manifest import TopicBackup
 from ottla.erasing.filter import Eraser
 from ottla.record.batch import RecordBatch
+from ottla.storage.chunks.chunk import Chunk
 
 
 class RestoredJobs:

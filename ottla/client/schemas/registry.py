@@ -55,7 +55,7 @@ from ottla.schemas.model import (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RegisteredSchema:
     """One version of a subject."""
 
@@ -90,7 +90,12 @@ class _Version(_Document, kw_only=True):
         has_contract = any(any(each.values()) for each in (self.metadata, self.rule_set) if each)
         schema = self.as_schema()
         return RegisteredSchema(
-            self.subject, self.version, self.id, schema, self.guid, has_contract
+            subject=self.subject,
+            version=self.version,
+            id=self.id,
+            schema=schema,
+            guid=self.guid,
+            has_contract=has_contract,
         )
 
 
