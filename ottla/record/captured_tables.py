@@ -13,6 +13,9 @@ import msgspec
 
 TABLES_TOPIC: Final = "connect-tables"
 
+ROW_ID: Final = "_ottla_row"
+"""The column that a connector adds to a table without a key, as its key."""
+
 
 class Column(msgspec.Struct, frozen=True):
     """A column of a captured table."""
@@ -39,6 +42,8 @@ class CapturedTable(msgspec.Struct, frozen=True, kw_only=True):
 
     It is 0 for a partition that is not listed. ``None`` until the rows begin to be written.
     """
+    masked: tuple[str, ...] = ()
+    """The columns whose values the connector hides."""
     has_all_rows: bool
     """Whether the first snapshot is complete."""
     is_copying: bool

@@ -20,9 +20,12 @@ psycopg = pytest.importorskip("psycopg")
 
 from ottla.connect import postgres as settings  # noqa: E402
 from ottla.connect.worker_client import WorkerClient  # noqa: E402
+from ottla.record.captured_tables import ROW_ID  # noqa: E402
 from tests.streams.source_database import Source, postgres, server, source  # noqa: E402, F401
 
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
+GENERATED = "one int GENERATED ALWAYS AS (1) STORED"
+"""A table with such a column needs a primary key."""
 
 # Each type with the text of some values, and how the first of them arrives.
 TYPES = {
@@ -125,7 +128,7 @@ ROWS = 8
 """One more than any type has values, so that each column is also NULL."""
 
 
-def test_every_type_arrives_as_documented_and_comes_back_equal(source):
+def create_kinds(source):
     columns = ", ".join(f"c{number} {kind}" for number, kind in enumerate(TYPES))
     source.sql(f"""CREATE EXTENSION hstore; CREATE EXTENSION citext;
         CREATE TYPE mood AS ENUM ('ok', 'so,so'); CREATE TYPE pair AS (a int, b text);
@@ -134,17 +137,35 @@ def test_every_type_arrives_as_documented_and_comes_back_equal(source):
         CREATE TABLE kinds (id int PRIMARY KEY, {columns});
         CREATE TABLE copied (LIKE kinds INCLUDING ALL)""")
 
-    def insert(first_id):
-        for row in range(ROWS):
-            values = [texts[row] if row < len(texts) else None for texts, _ in TYPES.values()]
-            source.sql(
-                f"INSERT INTO kinds VALUES (%s{', %s' * len(TYPES)})", [first_id + row, *values]
-            )
 
-    insert(0)
+def insert_kinds(source, first_id):
+    for row in range(ROWS):
+        values = [texts[row] if row < len(texts) else None for texts, _ in TYPES.values()]
+        source.sql(f"INSERT INTO kinds VALUES (%s{', %s' * len(TYPES)})", [first_id + row, *values])
+
+
+def test_table_without_a_key_has_each_type_as_one_with_a_key_has_it(source):
+    def rows(table):
+        found = ({n: x for n, x in each.items() if n != ROW_ID} for each in source.rows(table))
+        return sorted(found, key=lambda each: each["id"])
+
+    create_kinds(source)
+    insert_kinds(source, 0)
+    source.sql("CREATE TABLE log AS TABLE kinds")
+    source.add("--table", "kinds", "--table", "log", "--wait")
+    insert_kinds(source, 100)
+    source.sql("INSERT INTO log SELECT * FROM kinds WHERE id >= 100")
+    source.until(lambda: len(rows("log")) == 2 * ROWS)
+
+    assert rows("log") == rows("kinds")
+
+
+def test_every_type_arrives_as_documented_and_comes_back_equal(source):
+    create_kinds(source)
+    insert_kinds(source, 0)
     source.add("--table", "kinds")
     source.records("kinds", ROWS - 1)
-    insert(100)
+    insert_kinds(source, 100)
     source.sql("DELETE FROM kinds WHERE id = 107; INSERT INTO kinds (id) VALUES (999)")
     records = source.records("kinds", 999)
     source.copy(records, "copied")
@@ -228,8 +249,8 @@ def test_table_that_cannot_be_followed_is_a_warning_that_outlives_a_restart(sour
         CREATE TABLE unkeyed (id int PRIMARY KEY)""")
     source.add("--wait")
 
-    source.sql("""ALTER TABLE unkeyed DROP CONSTRAINT unkeyed_pkey; INSERT INTO unkeyed VALUES (1);
-        CREATE TABLE later (n int)""")
+    source.sql(f"""ALTER TABLE unkeyed DROP CONSTRAINT unkeyed_pkey, ADD {GENERATED};
+        INSERT INTO unkeyed VALUES (1); CREATE TABLE later (n int, {GENERATED})""")
     warnings = ("unkeyed is not copied", "later is not copied")
     source.until_warned(*warnings)
     source.sql("DELETE FROM unkeyed")
@@ -242,7 +263,7 @@ def test_table_that_cannot_be_followed_is_a_warning_that_outlives_a_restart(sour
 
 
 def test_every_reason_is_given_and_nothing_is_changed(source):
-    source.sql("""CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE audit (what text);
+    source.sql(f"""CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE audit ({GENERATED});
         CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE);
         CREATE UNLOGGED TABLE cache (id int PRIMARY KEY);
         CREATE TABLE blind (id int PRIMARY KEY); ALTER TABLE blind REPLICA IDENTITY NOTHING;

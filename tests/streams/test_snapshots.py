@@ -135,8 +135,8 @@ def test_partition_leads_to_a_copy_only_if_it_brings_rows(source):
     source.sql("CREATE TABLE parts (id int PRIMARY KEY, n int) PARTITION BY LIST (id)")
     source.add("--wait")
     source.sql("CREATE TABLE one PARTITION OF parts FOR VALUES IN (1); INSERT INTO one VALUES (1)")
-    source.sql("CREATE TABLE keyless (n int)")
-    source.until_warned("keyless")  # so the connector has seen the partition
+    source.sql("CREATE UNLOGGED TABLE cache (n int)")
+    source.until_warned("cache")  # so the connector has seen the partition
     assert reported(source).snapshot.is_initial
 
     source.sql("""CREATE TABLE two (LIKE parts); INSERT INTO two VALUES (2);
@@ -170,11 +170,11 @@ def test_table_is_described_before_and_after_a_migration(source):
     assert second.current_from[row.partition()] == row.offset()
 
 
-@pytest.mark.parametrize("layout", ["(id int, n int)", "(n int) PARTITION BY LIST (n)"])
-def test_table_without_a_key_stops_alone_until_its_remedy_is_run(source, layout):
+@pytest.mark.parametrize("layout", ["(id int, n int, {})", "(n int, {}) PARTITION BY LIST (n)"])
+def test_table_that_needs_a_key_stops_alone_until_its_remedy_is_run(source, layout):
     source.sql("CREATE TABLE users (id int PRIMARY KEY)")
     source.add("--wait")
-    source.sql(f"CREATE TABLE log {layout}")
+    source.sql("CREATE TABLE log " + layout.format("one int GENERATED ALWAYS AS (1) STORED"))
     if "PARTITION" in layout:
         source.sql("CREATE TABLE rest PARTITION OF log DEFAULT")
     source.sql("INSERT INTO log (n) VALUES (1), (1); INSERT INTO users VALUES (1)")
@@ -185,6 +185,29 @@ def test_table_without_a_key_stops_alone_until_its_remedy_is_run(source, layout)
 
     until_equal(source, "log")
     assert source.connect.warnings(source.name) == ""
+
+
+def test_table_without_a_key_follows_all_changes_and_accepts_them_at_any_time(source):
+    def until_copied():
+        rows = [n for (n,) in source.sql("SELECT n FROM log ORDER BY n")]
+        source.until(lambda: sorted(each["n"] for each in source.rows("log")) == rows)
+
+    source.sql("""CREATE TABLE log (n int) PARTITION BY LIST (n); SET lock_timeout = '1s';
+        CREATE TABLE rest PARTITION OF log DEFAULT; INSERT INTO log VALUES (1), (1)""")
+    with psycopg.connect(source.address) as reporting:
+        reporting.execute("TABLE log")
+        assert "waiting for a moment without transactions" in source.add("--wait")
+        source.sql("UPDATE log SET n = 2")
+    until_copied()
+
+    source.sql(
+        "DELETE FROM log WHERE ctid = (SELECT min(ctid) FROM log); INSERT INTO log VALUES (3)"
+    )
+    until_copied()
+    before = len(source.messages("log"))
+    source.sql("INSERT INTO log VALUES (3), (3)")
+    until_copied()
+    assert len(source.messages("log")) == before + 2
 
 
 def test_changes_have_generated_columns_as_the_snapshot_has_them(source):

@@ -84,10 +84,12 @@ final class Changes {
     private SourceRecord row(SourceRecord record, Struct event, String name) throws SQLException {
         boolean isChange = !"r".equals(event.get("op"));
         Seen seen = seen(event, name, isChange);
-        if (isWithheld(name, seen) || needsKey && !hasKey(record)) {
+        Followed table = seen.table;
+        boolean hasRowIds = table != null && table.table().hasRowIds();
+        boolean hasKey = hasRowIds ? RowIds.isIn(record) || "c".equals(event.get("op")) : hasKey(record);
+        if (isWithheld(name, seen) || needsKey && !hasKey) {
             return skipped(name);
         }
-        Followed table = seen.table;
         boolean readsMore = isChange && readsGenerated && seen.isExplained && table.columns().stream().anyMatch(Column::isGenerated);
         Rows.Row row = rows.read(record, readsMore ? descriptions.columns(table) : List.of());
         if (row == null) {
@@ -108,7 +110,8 @@ final class Changes {
                 written.record().headers().addString(Descriptions.HEADER, header);
             }
         }
-        return written.record();
+        return !hasRowIds ? written.record()
+            : RowIds.identified(written.record(), isChange ? RowIds.newKey(record) : (Struct) record.key());
     }
 
     /** Debezium makes a new schema whenever the table may have changed. */

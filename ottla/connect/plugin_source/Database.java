@@ -18,27 +18,23 @@ final class Database implements AutoCloseable {
     private static final int TIMEOUT_S = 30;
     /** A statement that waits for a lock makes the application's own DDL wait behind it. */
     private static final int LOCK_TIMEOUT_S = 5;
+    /** Large rows must not fill the heap. */
+    private static final int FETCHED_ROWS = 256;
 
     private final Connection connection;
+    /** Precedes each statement. The settings end with its transaction, because a pooler may share the connection. */
+    private final String settings;
 
     Database(Map<String, String> config) throws SQLException {
         connection = connect(config, Map.of());
-        try {
-            run("SET lock_timeout = '" + LOCK_TIMEOUT_S + "s'; SET bytea_output = hex");
-            if (version() >= 11) {
-                run("SET jit = off");  // Compiling a catalog query takes far longer than running it.
-            }
-        } catch (SQLException error) {
-            connection.close();
-            throw error;
-        }
+        // Compiling a catalog query takes far longer than running it.
+        settings = "SELECT set_config('lock_timeout', '" + LOCK_TIMEOUT_S + "s', true), set_config('bytea_output', 'hex', true)"
+            + (version() >= 11 ? ", set_config('jit', 'off', true); " : "; ");
     }
 
     /** Throws unless the user may replicate and the server has a free WAL sender. */
     static void tryReplication(Map<String, String> config) throws SQLException {
-        connect(config, Map.of(
-            "replication", "database", "preferQueryMode", "simple", "assumeMinServerVersion", "10"
-        )).close();
+        connect(config, Map.of("replication", "database", "preferQueryMode", "simple")).close();
     }
 
     private static Connection connect(Map<String, String> config, Map<String, String> more)
@@ -48,6 +44,9 @@ final class Database implements AutoCloseable {
         properties.put("loginTimeout", String.valueOf(TIMEOUT_S));
         properties.put("socketTimeout", String.valueOf(TIMEOUT_S));
         properties.put("binaryTransfer", "false");
+        // The driver would otherwise leave prepared statements and settings on a pooler's connection.
+        properties.put("prepareThreshold", "0");
+        properties.put("assumeMinServerVersion", "10");
         for (String prefix : List.of("database.", "driver.")) {
             config.forEach((key, value) -> {
                 if (key.startsWith(prefix) && value != null) {
@@ -70,12 +69,14 @@ final class Database implements AutoCloseable {
 
     /** Returns the rows of a query as text. PostgreSQL infers the types of the parameters. */
     List<String[]> rows(String sql, String... parameters) throws SQLException {
-        try (PreparedStatement statement = connection.prepareStatement(sql)) {
+        try (PreparedStatement statement = connection.prepareStatement(settings + sql)) {
             for (int index = 0; index < parameters.length; index++) {
                 statement.setObject(index + 1, parameters[index], Types.OTHER);
             }
             List<String[]> rows = new ArrayList<>();
-            try (ResultSet result = statement.executeQuery()) {
+            statement.execute();
+            statement.getMoreResults();
+            try (ResultSet result = statement.getResultSet()) {
                 while (result.next()) {
                     String[] row = new String[result.getMetaData().getColumnCount()];
                     for (int index = 0; index < row.length; index++) {
@@ -106,8 +107,26 @@ final class Database implements AutoCloseable {
     void run(String sql) throws SQLException {
         try (var statement = connection.createStatement()) {
             statement.setEscapeProcessing(false);
-            statement.execute(sql);
+            statement.execute(settings + sql);
         }
+    }
+
+    /** Makes all further queries see the table as it is now. */
+    void beginReading(Table table) throws SQLException {
+        connection.setAutoCommit(false);
+        try (var statement = connection.createStatement()) {
+            // The lock comes before the snapshot, in which a table that was rewritten meanwhile would be empty.
+            statement.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; SET LOCAL lock_timeout = '"
+                + LOCK_TIMEOUT_S + "s'; LOCK " + table.quoted() + " IN ACCESS SHARE MODE");
+        }
+    }
+
+    /** Returns the rows of a query, a few at a time; it follows {@link #beginReading}. */
+    ResultSet cursor(String sql) throws SQLException {
+        var statement = connection.createStatement();
+        statement.setEscapeProcessing(false);
+        statement.setFetchSize(FETCHED_ROWS);
+        return statement.executeQuery(sql);
     }
 
     static String identifier(String name) {

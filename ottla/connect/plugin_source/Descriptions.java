@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.kafka.connect.source.SourceRecord;
 import ottla.connect.TableWatch.Cause;
 
@@ -60,9 +61,10 @@ final class Descriptions {
         if (table != null) {
             fields.put("schema", table.table().schema());
             fields.put("table", table.table().name());
-            fields.put("columns", columns(table).stream()
+            fields.put("columns", withRowId(table).stream()
                 .map(column -> Map.of("number", column.number(), "name", column.name(), "type", type(table, column))).toList());
             fields.put("key", table.key().stream().map(Column::name).toList());
+            fields.put("masked", masked(table));
         }
         if (watch.version(name) > 0) {
             fields.put("version", watch.version(name));
@@ -91,8 +93,11 @@ final class Descriptions {
             fields.put("id", Long.valueOf(table.shape().id()));
             fields.put("version", version);
             fields.put("key", table.key().stream().map(Column::name).toList());
-            fields.put("columns", columns(table).stream()
+            fields.put("columns", withRowId(table).stream()
                 .map(column -> List.of(column.number(), column.name(), type(table, column))).toList());
+            if (!masked(table).isEmpty()) {
+                fields.put("masked", masked(table));
+            }
             if (isSuperseded) {
                 fields.put("is_superseded", true);
             }
@@ -102,7 +107,15 @@ final class Descriptions {
         return header.text;
     }
 
-    /** Returns the columns that records have. */
+    private List<Column> withRowId(Followed table) {
+        return Stream.concat(columns(table).stream(), Stream.of(RowIds.COLUMN).filter(id -> table.table().hasRowIds())).toList();
+    }
+
+    private List<String> masked(Followed table) {
+        return columns(table).stream().map(Column::name).filter(table.masks()::containsKey).toList();
+    }
+
+    /** Returns the table's columns that records have. */
     List<Column> columns(Followed table) {
         return table.columns().stream().filter(column -> {
             Mask mask = table.masks().get(column.name());

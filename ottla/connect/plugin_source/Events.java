@@ -29,6 +29,11 @@ final class Events {
             .map(value -> value instanceof byte[] bytes ? ByteBuffer.wrap(bytes) : value).toList();
     }
 
+    /** Returns the id of a change's transaction. */
+    static long transaction(SourceRecord record) {
+        return ((Struct) record.value()).getStruct("source").getInt64("txId");
+    }
+
     static boolean isSnapshotRow(SourceRecord record) {
         return table(record) != null && "r".equals(((Struct) record.value()).get("op"));
     }

@@ -7,7 +7,7 @@ import org.apache.kafka.connect.data.Schema;
 /** A selected table with its columns, and with their masks by name. */
 record Followed(Table table, Shape shape, List<Column> columns, Map<String, Mask> masks) {
     List<Column> key() {
-        return shape.keyNumbers().stream()
+        return table.hasRowIds() ? List.of(RowIds.COLUMN) : shape.keyNumbers().stream()
             .flatMap(number -> columns.stream().filter(column -> column.number() == number)).toList();
     }
 

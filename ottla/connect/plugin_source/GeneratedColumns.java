@@ -50,7 +50,7 @@ final class GeneratedColumns {
         return result;
     }
 
-    private static Schema schema(Column column) {
+    static Schema schema(Column column) {
         Kind kind = kind(column);
         String declared = column.type().matches("(numeric|money).*")
             ? "decimal" + (column.type().matches("numeric\\(\\d+,\\d+\\)") ? column.type().substring("numeric".length()) : "")
@@ -62,7 +62,7 @@ final class GeneratedColumns {
         return (column.isArray() ? schema.parameter(ExactTypes.ARRAY, "true") : schema).build();
     }
 
-    private static Object value(Column column, String text) throws SQLException {
+    static Object value(Column column, String text) throws SQLException {
         if (isInterval(column)) {
             PGInterval parts = new PGInterval(text);
             return Interval.toIsoString(parts.getYears(), parts.getMonths(), parts.getDays(), parts.getHours(),

@@ -36,7 +36,9 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     private Snapshots snapshots;
     private boolean dropsOwnMessages;
     private Set<String> read;
-    private boolean skipsUnreadable;
+    /** The position in the log that is stored, and the one up to which no table is added. */
+    private long position;
+    private long withheldUntil;
     private boolean hasTopicForDescriptions;
     private long nextLookNs = System.nanoTime();
 
@@ -119,32 +121,35 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
     private void restartDebezium() {
         Map<String, String> settings = new HashMap<>(debezium);
         settings.put("snapshot.mode", "no_data");
-        if (skipsUnreadable) {
-            settings.put("event.processing.failure.handling.mode", "warn");
-        }
         replaceInner(new PostgresConnectorTask(), settings);
     }
 
     /**
      * Debezium parses a change with the types that its columns have now, which may fail after a migration.
-     * The repeated copy supersedes such changes, so they are skipped until it has ended.
+     * The repeated copy supersedes such changes, so Debezium passes the log so far without the tables that await one.
      */
     private boolean skipUnreadable(ConnectException error) {
         boolean isOfChange = error.getCause() != null
             && String.valueOf(error.getCause().getMessage()).startsWith("Error while processing event");
-        if (!isOfChange || skipsUnreadable || snapshots.isInitialRunning()) {
+        if (!isOfChange || snapshots.isInitialRunning()) {
             return false;
         }
         try {
             watch.look(database());
+            List<Table> others = watch.known().values().stream().map(Followed::table)
+                .filter(table -> read.contains(table.fullName()) && !(watch.isStale(table.fullName()) && watch.canCopy(table.fullName())))
+                .toList();
+            if (others.size() == read.size()) {
+                return false;
+            }
+            withheldUntil = Slot.endOfLog(database());
+            prepare(others);
+            watch.look(database());
         } catch (SQLException unavailable) {
             return false;
         }
-        skipsUnreadable = watch.awaitsCopy();
-        if (skipsUnreadable) {
-            restartDebezium();
-        }
-        return skipsUnreadable;
+        restartDebezium();
+        return true;
     }
 
     private Map<String, String> forDebezium(List<Table> tables) throws SQLException {
@@ -152,6 +157,8 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         settings.keySet().removeAll(Selection.SETTINGS);
         settings.keySet().removeIf(Mask::changesValues);
         settings.put("table.include.list", Selection.includeList(tables));
+        settings.putIfAbsent("snapshot.include.collection.list",
+            Selection.includeList(tables.stream().filter(table -> !table.hasRowIds()).toList()));
         if (Publication.isManaged(config)) {
             settings.put(Publication.MODE, "disabled");
         }
@@ -211,14 +218,23 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
             }
             return List.of();
         }
-        List<SourceRecord> records = polled.stream().map(this::completed).filter(Objects::nonNull).toList();
+        List<SourceRecord> records = polled.stream().filter(record -> !snapshots.drops(record))
+            .map(this::completed).filter(Objects::nonNull).toList();
         snapshots.observe(records);
-        return dropsOwnMessages ? records.stream().filter(record -> !Events.isOwnMessage(record)).toList() : records;
+        List<SourceRecord> written = records.stream().filter(record -> !dropsOwnMessages || !Events.isOwnMessage(record)).toList();
+        written.forEach(record -> position = Math.max(position, Events.position(record)));
+        return written;
     }
 
     @Override
     public Map<String, String> debeziumSettings() {
         return debezium;
+    }
+
+    @Override
+    public RowIdReader readWithRowIds(String name) throws SQLException {
+        Followed table = watch.known().get(name);
+        return new RowIdReader(config, table.table(), descriptions.columns(table));
     }
 
     /** Returns the record as it is written, or null if it is skipped. */
@@ -251,12 +267,8 @@ public final class PostgresTask extends WrappingTask implements TableSnapshot.Ta
         try {
             watch.look(database());
             pauseNs = Math.max(pauseNs, Math.min(PAUSE_FACTOR * (System.nanoTime() - beganNs), 30 * pauseNs));
-            if (!snapshots.isInitialRunning() && !watch.joining().isEmpty()) {
-                admit(watch.joining());
-            } else if (skipsUnreadable && !watch.awaitsCopy()) {
-                skipsUnreadable = false;
-                restartDebezium();
-            }
+            boolean mayRestart = !snapshots.isInitialRunning() && position >= withheldUntil;
+            admit(watch.joining().stream().filter(table -> mayRestart || read.contains(table.fullName())).toList());
         } catch (SQLException error) {
             LOG.warn("cannot check the tables of {}: {}", config.get("name"), error.getMessage());
             watch.failed(error.getMessage());

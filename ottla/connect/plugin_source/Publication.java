@@ -156,7 +156,8 @@ final class Publication {
             return;
         }
         String publication = Database.identifier(name(config));
-        String list = tables.stream().map(table -> "ONLY " + table.quoted()).collect(Collectors.joining(", "));
+        // The task adds the others later.
+        String list = tables.stream().filter(table -> !table.hasRowIds() || allowWrites(database, table)).map(table -> "ONLY " + table.quoted()).collect(Collectors.joining(", "));
         boolean exists = database.isTrue("SELECT true FROM pg_publication WHERE pubname = ?", name(config));
         List<String> statements = new ArrayList<>();
         if (!exists) {
@@ -167,11 +168,30 @@ final class Publication {
         if (database.version() >= 13) {
             statements.add("ALTER PUBLICATION " + publication + " SET (publish_via_partition_root = true)");
         }
-        statements.add("ALTER PUBLICATION " + publication + " SET TABLE " + list);
+        if (!list.isEmpty()) {
+            statements.add("ALTER PUBLICATION " + publication + " SET TABLE " + list);
+        }
         database.run(String.join("; ", statements));
     }
 
+    /** Returns whether a table accepts UPDATE and DELETE while it is published, after an attempt to make it so. */
+    static boolean allowWrites(Database database, Table table) {
+        if (table.breaksWrites() && table.hasRowIds()) {
+            try {
+                RowIds.logWholeRows(database, table);
+                return true;
+            } catch (SQLException inUse) {
+                return false;
+            }
+        }
+        return !table.breaksWrites();
+    }
+
     static void add(Database database, Map<String, String> config, Table table) throws SQLException {
+        if (table.hasRowIds() && !allowWrites(database, table)) {
+            throw new SQLException("it has no primary key, and is waiting for a moment without transactions (or ALTER TABLE "
+                + table.quoted() + " REPLICA IDENTITY FULL)");
+        }
         database.run("ALTER PUBLICATION " + Database.identifier(name(config)) + " ADD TABLE ONLY " + table.quoted());
     }
 

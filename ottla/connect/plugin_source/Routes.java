@@ -120,6 +120,18 @@ public final class Routes implements ConnectRestExtension {
             return Loads.describe(resolved(name, cluster.connectorConfig(name)));
         }
 
+        @PUT
+        @Path("dead-letters/{action}")
+        public Map<String, Object> letters(@PathParam("name") String name, @PathParam("action") String action, Loads.Selected selected) {
+            return positions(() -> Loads.letters(resolved(name, cluster.connectorConfig(name)), action, selected));
+        }
+
+        @PUT
+        @Path("resumed-tables")
+        public Map<String, Object> resumeTables(@PathParam("name") String name) {
+            return positions(() -> Loads.resume(resolved(name, cluster.connectorConfig(name))));
+        }
+
         /** Returns the partitions in which a loader has not reached the offsets in the body, or else the ends. */
         @PUT
         @Path("unloaded")

@@ -99,6 +99,11 @@ final class Rows {
         return new Written(result, after.schema());
     }
 
+    /** Returns the event with another row after its change. */
+    static Struct withRow(Struct event, Struct after) {
+        return rebuilt(event.schema(), event, Map.of("after", new SchemaAndValue(after.schema(), after)));
+    }
+
     private static Header masked(Struct key, Header header, Map<String, Mask> masks) {
         SchemaAndValue masked = masked(key.schema(), key, masks);
         return header.with(masked.schema(), masked.value());

@@ -94,7 +94,7 @@ record Selection(List<Table> tables, Map<Table, String> rejected, List<String> m
 
     /** Returns a value of table.include.list that matches these tables and no others. */
     static String includeList(List<Table> tables) {
-        return tables.stream().map(table -> "(?-i)" + literal(table.fullName())).collect(Collectors.joining(","));
+        return tables.isEmpty() ? "(?!)" : tables.stream().map(table -> "(?-i)" + literal(table.fullName())).collect(Collectors.joining(","));
     }
 
     /** Returns a regular expression without commas that matches this text. */

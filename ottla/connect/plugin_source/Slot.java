@@ -7,12 +7,16 @@ import java.util.Map;
 
 /** Measures the write-ahead log that a connector's replication slot retains, whether or not its task runs. */
 final class Slot {
-    static final String END_OF_LOG =
+    private static final String END_OF_LOG =
         "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END";
     /** Health checks wait for the result. */
     private static final String TIMEOUT_S = "3";
 
     private Slot() {}
+
+    static long endOfLog(Database database) throws SQLException {
+        return Long.parseLong(database.value("SELECT " + END_OF_LOG + " - '0/0'"));
+    }
 
     /** Returns the fields of Slot in ottla/connect/postgres.py. */
     static Map<String, Object> describe(Map<String, String> config) {

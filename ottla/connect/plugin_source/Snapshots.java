@@ -33,6 +33,8 @@ final class Snapshots implements AutoCloseable {
     private static final long RETRY_MIN_MS = 2_000;
     /** Each attempt may write the whole table. */
     private static final long RETRY_MAX_MS = 300_000;
+    /** Each update makes a table without a key stale, so it rests for this multiple of its copy's time. */
+    private static final int PAUSE_FACTOR = 3;
 
     private record Retry(int failures, long atMs) {}
 
@@ -48,6 +50,7 @@ final class Snapshots implements AutoCloseable {
     private String latest = "";
     private TableSnapshot current;
     private long deletedBefore;
+    private long beganMs;
 
     Snapshots(TableSnapshot.Task task, Map<String, String> config, TableWatch watch, Progress progress) {
         this.task = task;
@@ -121,6 +124,10 @@ final class Snapshots implements AutoCloseable {
         }
     }
 
+    boolean drops(SourceRecord record) {
+        return current != null && current.drops(record);
+    }
+
     /** Takes the records of Debezium's turn. */
     void observe(List<SourceRecord> records) {
         logTurn.updateAndReset(records.size() < RECORDS_OF_BUSY_LOG ? LOG_TURN_EVERY_MS : 0);
@@ -186,8 +193,12 @@ final class Snapshots implements AutoCloseable {
             if (current.isDone() && !current.isOutdated()) {
                 watch.snapshotEnded(name, progress.count(Progress.DELETED) > deletedBefore);
                 retries.remove(name);
+                if (watch.known().containsKey(name) && watch.known().get(name).table().hasRowIds()) {
+                    long nowMs = Time.SYSTEM.hiResClockMs();
+                    retries.put(name, new Retry(0, nowMs + PAUSE_FACTOR * (nowMs - beganMs)));
+                }
                 close();
-                if (!watch.isStale(name)) {
+                if (!watch.isStale(name) || !isDue(name)) {
                     leave(name);
                 }
             }
@@ -200,6 +211,7 @@ final class Snapshots implements AutoCloseable {
 
     private boolean begin() throws SQLException {
         latest = name;
+        beganMs = Time.SYSTEM.hiResClockMs();
         progress.rewind();
         deletedBefore = progress.count(Progress.DELETED);
         watch.look(task.database());

@@ -11,12 +11,13 @@ import java.util.stream.Collectors;
  *
  * @param root the partitioned table that this is a partition of; null if it is not a partition
  * @param breaksWrites whether PostgreSQL rejects UPDATE and DELETE once the table is published
+ * @param hasRowIds whether it has no key, and is copied with {@link RowIds}
  * @param problem why the table cannot be copied, with the remedy; null if it can
  * @param addKey the statement that gives it a primary key
  * @param attached the partitions that were tables of their own
  */
 record Table(String schema, String name, boolean isTable, String root, boolean isPublished,
-             boolean breaksWrites, String problem, String addKey, String attached, Shape shape) {
+             boolean breaksWrites, boolean hasRowIds, String problem, String addKey, String attached, Shape shape) {
 
     private static final String DEFINITION = """
         SELECT left(md5(string_agg(attrelid || ' ' || xmin, ' ' ORDER BY attnum)), 8) FROM pg_attribute
@@ -79,7 +80,9 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
             (SELECT string_agg(DISTINCT ', ' || quote_ident(attname), '') FROM pg_partitioned_table
               JOIN pg_attribute ON attrelid = partrelid AND attnum = ANY (partattrs)
               WHERE c.relkind = 'p' AND partrelid IN (SELECT member FROM tree WHERE tree.root = c.oid)),
-            CASE WHEN c.relreplident IN ('n', 'i') THEN ', REPLICA IDENTITY DEFAULT' END)
+            CASE WHEN c.relreplident IN ('n', 'i') THEN ', REPLICA IDENTITY DEFAULT' END),
+          EXISTS (SELECT FROM pg_attribute g WHERE attrelid = c.oid AND NOT attisdropped
+            AND attnum > 0 AND (attname = ? OR %s))
         FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN members ON members.root = c.oid LEFT JOIN roots ON roots.member = c.oid
         LEFT JOIN used ON used.attrelid = c.oid,
@@ -100,13 +103,17 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
 
     static List<Table> readAll(Database database, Map<String, String> config) throws SQLException {
         int version = database.version();
-        String sql = CATALOG.formatted(DEFINITION.formatted("c.oid"));
+        String sql = CATALOG.formatted(DEFINITION.formatted("c.oid"), version >= 12 ? "attgenerated <> ''" : "false");
         List<Table> tables = new ArrayList<>();
-        for (String[] row : database.rows(sql, Publication.name(config))) {
+        boolean supportsRowIds = needsKey(config) && RowIds.areSupported(config);
+        for (String[] row : database.rows(sql, Publication.name(config), RowIds.COLUMN.name())) {
+            // A generated column is not in the log, and could not be looked up.
+            boolean hasRowIds = row[8] == null && supportsRowIds && !isSet(row[23]);
+            String key = hasRowIds ? String.valueOf(RowIds.COLUMN.number()) : text(row[8]);
             tables.add(new Table(
-                row[0], row[1], "rp".contains(row[2]), row[3], isSet(row[4]), isSet(row[5]),
-                problem(row, config, version), row[22], text(row[18]),
-                new Shape(row[15], text(row[8]), text(row[16]), text(row[17]), text(row[19]), text(row[20]),
+                row[0], row[1], "rp".contains(row[2]), row[3], isSet(row[4]), isSet(row[5]), hasRowIds,
+                problem(row, config, version, hasRowIds), row[22], text(row[18]),
+                new Shape(row[15], key, text(row[16]), text(row[17]), text(row[19]), text(row[20]),
                     text(row[21]), "")));
         }
         return tables;
@@ -133,15 +140,19 @@ record Table(String schema, String name, boolean isTable, String root, boolean i
             FROM pg_class WHERE relkind = 'r' AND oid = ANY (?::oid[])""", ids(tables)));
     }
 
-    private static String problem(String[] row, Map<String, String> config, int version) {
-        boolean needsKey = !config.containsKey("message.key.columns") && isCompacted(config);
-        boolean setsIdentity = config.containsKey("replica.identity.autoset.values");
+    private static boolean needsKey(Map<String, String> config) {
+        return !config.containsKey("message.key.columns") && isCompacted(config);
+    }
+
+    private static String problem(String[] row, Map<String, String> config, int version, boolean hasRowIds) {
+        boolean needsKey = needsKey(config) && !hasRowIds;
+        boolean setsIdentity = config.containsKey("replica.identity.autoset.values") || hasRowIds;
         if (!"rp".contains(row[2])) {
             return "is a view or a foreign table, whose changes PostgreSQL does not log";
         } else if (isSet(row[7])) {
             return "is unlogged, or has an unlogged or foreign partition (ALTER TABLE ... SET LOGGED)";
         } else if (row[8] == null && (needsKey || isSet(row[5]) && !setsIdentity)) {
-            return "has no primary key (" + row[22] + ")";
+            return "has no primary key, which it needs for its generated columns or the connector's settings (" + row[22] + ")";
         } else if (isSet(row[9]) && (needsKey || isSet(row[5]))) {
             return "has a deferrable primary key, which does not identify rows in PostgreSQL's log";
         } else if (isSet(row[5]) && !setsIdentity || isSet(row[6]) && needsKey) {

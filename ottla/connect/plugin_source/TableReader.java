@@ -15,7 +15,7 @@ import org.apache.kafka.connect.storage.OffsetStorageReader;
  * Reads all rows of one table with a second task of Debezium, so that keys and values have the same
  * bytes as in the first snapshot. It needs no replication slot, and no signal table.
  */
-final class TableReader implements AutoCloseable {
+final class TableReader implements TableSnapshot.Reader {
     private final PostgresConnectorTask task = new PostgresConnectorTask();
     private boolean isAtEnd;
 
@@ -34,8 +34,8 @@ final class TableReader implements AutoCloseable {
         task.start(settings);
     }
 
-    /** Returns the next rows; none if it takes longer than a moment. */
-    List<SourceRecord> read() throws InterruptedException {
+    @Override
+    public List<SourceRecord> read() throws InterruptedException {
         List<SourceRecord> rows = new ArrayList<>();
         List<SourceRecord> polled = task.poll();
         for (SourceRecord record : polled == null ? List.<SourceRecord>of() : polled) {
@@ -47,7 +47,8 @@ final class TableReader implements AutoCloseable {
         return rows;
     }
 
-    boolean isAtEnd() {
+    @Override
+    public boolean isAtEnd() {
         return isAtEnd;
     }
 

@@ -19,11 +19,15 @@ import org.apache.kafka.connect.source.SourceRecord;
  * <p>A row is skipped if a change of its key has arrived since the mark: the log has that key's
  * present and future. After the last row, every key of the table has had a record since the mark,
  * and {@link Sweep} deletes the others. An interrupted snapshot leaves only true records behind.
+ *
+ * <p>With {@link RowIds}, no row is skipped. Instead, the changes since the mark that the rows include are dropped.
  */
 final class TableSnapshot implements AutoCloseable {
     /** About 25 MB. With more changed keys, further changes wait in PostgreSQL until the last row. */
     private static final int CHANGED_KEYS_MAX = 250_000;
     private static final long WRITERS_END_WITHIN_MS = 600_000;
+    /** A commit is in the log a moment before a reader can see it. */
+    private static final int OPENINGS_MAX = 50;
 
     enum Phase {
         /** Changes from before the request may have old columns, or precede a TRUNCATE. Ends with the mark. */
@@ -48,6 +52,16 @@ final class TableSnapshot implements AutoCloseable {
         Map<String, String> debeziumSettings();
 
         SourceRecord completed(SourceRecord record);
+
+        RowIdReader readWithRowIds(String table) throws SQLException;
+    }
+
+    /** The rows of a table at one moment. */
+    interface Reader extends AutoCloseable {
+        /** Returns the next rows; none if it takes longer than a moment. */
+        List<SourceRecord> read() throws SQLException, InterruptedException;
+
+        boolean isAtEnd();
     }
 
     private final Task task;
@@ -58,12 +72,14 @@ final class TableSnapshot implements AutoCloseable {
     private final Sweep sweep;
     private final long version;
     private final Set<List<Object>> changed = new HashSet<>();
+    /** The transactions whose changes were dropped before the reader was opened. */
+    private final Set<Long> dropped = new HashSet<>();
     private Phase phase = Phase.CATCHING_UP;
     private long position;
     private long awaitedPosition;
     private Set<String> writers;
     private Timer writersEnd;
-    private TableReader reader;
+    private Reader reader;
     private List<SourceRecord> firstRows;
 
     /** {@code table} is null if the table has been dropped. */
@@ -75,7 +91,7 @@ final class TableSnapshot implements AutoCloseable {
         this.progress = progress;
         sweep = new Sweep(task.debeziumSettings(), name);
         version = watch.version(name);
-        awaitedPosition = endOfLog();
+        awaitedPosition = Slot.endOfLog(task.database());
     }
 
     Phase phase() {
@@ -96,13 +112,24 @@ final class TableSnapshot implements AutoCloseable {
     }
 
     boolean holdsBackChanges() {
-        return changed.size() >= CHANGED_KEYS_MAX;
+        return changed.size() + dropped.size() >= CHANGED_KEYS_MAX;
+    }
+
+    /** Takes each of Debezium's records; returns whether it is a change that the rows will include without a key. */
+    boolean drops(SourceRecord record) {
+        if (phase == Phase.CATCHING_UP || table == null || !table.hasRowIds() || !name.equals(Events.table(record))) {
+            return false;
+        } else if (reader instanceof RowIdReader rows) {
+            return rows.sees(Events.transaction(record));
+        }
+        dropped.add(Events.transaction(record));
+        return true;
     }
 
     /** Takes each record from the log. */
     void observe(SourceRecord record) {
         position = Math.max(position, Events.position(record));
-        if (phase != Phase.CATCHING_UP && phase != Phase.SWEEPING && name.equals(Events.table(record))) {
+        if (phase != Phase.CATCHING_UP && phase != Phase.SWEEPING && name.equals(Events.table(record)) && !RowIds.isIn(record)) {
             changed.add(Events.key(record));
         }
     }
@@ -149,8 +176,7 @@ final class TableSnapshot implements AutoCloseable {
         writers.retainAll(currentWriters());
         writersEnd.update();
         if (writers.isEmpty()) {
-            reader = new TableReader();
-            reader.start(task.debeziumSettings(), table);
+            openReader();
             phase = Phase.OPENING;
         } else if (writersEnd.isExpired()) {
             throw new SQLException("a transaction that has written to it is still open: " + writers.iterator().next());
@@ -159,10 +185,30 @@ final class TableSnapshot implements AutoCloseable {
         }
     }
 
+    private void openReader() throws SQLException, InterruptedException {
+        if (!table.hasRowIds()) {
+            TableReader rows = new TableReader();
+            reader = rows;
+            rows.start(task.debeziumSettings(), table);
+            return;
+        }
+        for (int openings = 0; openings < OPENINGS_MAX; openings++) {
+            RowIdReader rows = task.readWithRowIds(name);
+            if (dropped.stream().allMatch(rows::sees)) {
+                reader = rows;
+                dropped.clear();
+                return;
+            }
+            rows.close();
+            Thread.sleep(100);
+        }
+        throw new SQLException("a transaction that has written to it is committed, but not visible yet");
+    }
+
     private void open() throws SQLException, InterruptedException {
         firstRows = reader.read();
         if (!firstRows.isEmpty() || reader.isAtEnd()) {
-            awaitedPosition = endOfLog();
+            awaitedPosition = Slot.endOfLog(task.database());
             phase = Phase.ALIGNING;
             hasCaughtUp();
         }
@@ -202,11 +248,8 @@ final class TableSnapshot implements AutoCloseable {
         return task.database().isTrue("""
             SELECT true FROM pg_locks waiting WHERE relation = ANY (?::oid[]) AND NOT granted AND EXISTS (
               SELECT FROM pg_stat_activity WHERE pid = ANY (pg_blocking_pids(waiting.pid))
-                AND usename = session_user AND application_name LIKE 'Debezium%')""", Table.ids(List.of(table)));
-    }
-
-    private long endOfLog() throws SQLException {
-        return Long.parseLong(task.database().value("SELECT " + Slot.END_OF_LOG + " - '0/0'"));
+                AND usename = session_user AND (application_name LIKE 'Debezium%' OR application_name = ?))""",
+            Table.ids(List.of(table)), RowIdReader.APPLICATION);
     }
 
     /** If it has not, writes a message: an idle database sends nothing that would show the position. */

@@ -102,7 +102,8 @@ final class TableWatch extends StoredState {
         warnOfLastingDifferences(all);
         knowsEarlierTables = true;
         for (Table table : all) {
-            if (table.isPublished() && (table.breaksWrites() || table.problem() != null) && Publication.isManaged(config)) {
+            if (table.isPublished() && Publication.isManaged(config)
+                    && (table.problem() != null || !Publication.allowWrites(database, table))) {
                 Publication.withdraw(database, config, table);
             }
         }
@@ -164,7 +165,7 @@ final class TableWatch extends StoredState {
             }
         } else if (state.remove(staleKey(name, Cause.GONE)) != null) {
             altered(name, Cause.KEY);
-        } else if ((knowsEarlierTables || !isPublished)
+        } else if ((knowsEarlierTables || !isPublished || table.table().hasRowIds())
                 && !Set.of("no_data", "never").contains(config.getOrDefault("snapshot.mode", ""))
                 && (isCopyable(now) || database.isTrue("SELECT EXISTS (SELECT FROM " + table.table().quoted() + ")"))) {
             altered(name, Cause.NEW);
@@ -314,10 +315,6 @@ final class TableWatch extends StoredState {
 
     Set<String> staleTables() {
         return names(STALE).stream().map(each -> each.split(" ", 2)[1]).collect(Collectors.toCollection(TreeSet::new));
-    }
-
-    boolean awaitsCopy() {
-        return staleTables().stream().anyMatch(this::canCopy);
     }
 
     boolean isStale(String table) {
