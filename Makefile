@@ -109,7 +109,7 @@ smoke: $(READY)      ## one test with real processes and faults per guarantee, a
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)
 
 slow: $(FRAMEWORKS)  ## tests that take long, or need more than Python packages
-	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node pg_ctlcluster=postgresql $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages curl jq faketime cc=gcc node pg_ctlcluster=postgresql pgbouncer $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-compat kcat || [ $$? = 77 ]
 	@scripts/setup-schemathesis || [ $$? = 77 ]
 	@$(PYTEST) -n 3 --dist loadscope --hypothesis-profile thorough $(IN_TESTS) \
@@ -155,6 +155,11 @@ journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQ
 table-migrations: $(READY) ## topics and a warehouse follow generated migrations through kills; needs PostgreSQL, Java and Maven; SEED=1 QUICK=1 PLANT=1
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@$(PY) -m tests.table_migrations $(if $(SEED),--seed $(SEED)) $(if $(QUICK),--rounds 4) $(if $(PLANT),--plant)
+
+.PHONY: loads
+loads: $(READY)      ## generated records of every format equal their rows, directly and through PgBouncer; needs Debian; SEEDS=20
+	@$(PY) -m compat.system_packages pg_ctlcluster=postgresql pgbouncer || [ $$? = 77 ]
+	@LOADS_SEEDS=$(or $(SEEDS),20) $(PYTEST) -n 2 -m slow tests/loading/test_generated.py
 
 .PHONY: company
 company: $(STREAMS)  ## a company's history with all features, kills, restores and erasures; needs PostgreSQL, Java and Maven; SEEDS=1-20 WITHOUT='warehouse visits'

@@ -4,6 +4,8 @@
 #   docker-compose up --build -d
 #   docker-compose exec -e PGPASSWORD=... connect ottla connect add shop --from postgres://ann@db.example/store
 #
+# Add --to postgres://... to load a warehouse (docs/warehouse.md).
+#
 # The first start downloads the worker's jars into its volume, which also keeps the passwords. The REST port has
 # no authentication, so it listens only within the worker's container. Metrics are at 127.0.0.1:8193.
 

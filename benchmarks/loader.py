@@ -5,7 +5,8 @@
 Three brokers, a worker and one PostgreSQL server with both databases share this machine, and that
 server does not sync. The rate is that of loading a captured table, from its first rows in the
 destination to its last. The delay is from a change in the source to its row in the destination, at
-500 transactions per second.
+500 transactions per second. Then ``ottla connect verify`` compares a million equal rows, most of
+which are added to both databases directly.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -38,6 +39,8 @@ CHANGES_PER_S: Final = 500
 CHANGES: Final = 7_500
 RATE_GOAL: Final = 10_000
 DELAY_GOAL_S: Final = 5
+COMPARED_ROWS: Final = 1_000_000
+COMPARISON_GOAL_S: Final = 30
 
 _PATIENCE_S: Final = 60
 _LOOK_EVERY_S: Final = 0.1
@@ -46,6 +49,9 @@ CREATE TABLE orders (id bigint PRIMARY KEY, customer int, total numeric(12,2), s
   note text, changed timestamptz);
 INSERT INTO orders SELECT n, n % 1000, n / 7.0, 'new', md5(n::text), now()
   FROM generate_series(1, {rows}) n"""
+_MORE_ROWS: Final = """
+INSERT INTO orders SELECT n, mod(n, 1000), n / 7.0, 'new', md5(n::text), '2026-01-31 12:00Z'
+  FROM generate_series((SELECT count(*) + 1 FROM orders), %s) n"""
 _LOADED: Final = """
 SELECT sum(value::bigint) FROM ottla.loads, jsonb_each_text(offsets)"""
 
@@ -109,31 +115,44 @@ def _running(rows: int) -> Iterator[tuple[str, dict[str, str]]]:
             yield server.address.rpartition("/")[0], environment
 
 
-def measure(rows: int, changes: int) -> tuple[float, list[float]]:
-    """Return the rows that are loaded per second, and samples of the changes' delay."""
+def _comparison_s(
+    databases: Sequence[psycopg.Connection], environment: Mapping[str, str], rows: int
+) -> float:
+    _connect(environment, "pause", "shop")
+    for each in databases:
+        each.execute(_MORE_ROWS, [rows])
+    start_s = time.monotonic()
+    _connect(environment, "verify", "load")
+    return time.monotonic() - start_s
+
+
+def _connect(environment: Mapping[str, str], *words: str) -> None:
+    subprocess.run([sys.executable, "-m", "ottla", "connect", *words], env=environment, check=True)
+
+
+def measure(rows: int, changes: int, compared_rows: int) -> tuple[float, list[float], float]:
+    """Return the rows loaded per second, samples of the changes' delay, and a comparison's time."""
     ensure_connect(os.environ, print)
     with (
         _running(rows) as (server, environment),
         psycopg.connect(f"{server}/postgres", autocommit=True) as source,
         psycopg.connect(f"{server}/warehouse", autocommit=True) as destination,
     ):
-        for words in (
-            ("add", "shop", "--from", f"{server}/postgres", "--wait"),
-            ("load", "load", "--connector", "shop", "--to", f"{server}/warehouse"),
-        ):
-            command = [sys.executable, "-m", "ottla", "connect", *words]
-            subprocess.run(command, env=environment, check=True)
-        return _rate(destination, rows), _delays_s(source, destination, changes)
+        _connect(environment, "add", "shop", "--from", f"{server}/postgres", "--wait")
+        _connect(environment, "load", "load", "--connector", "shop", "--to", f"{server}/warehouse")
+        rate, delays_s = _rate(destination, rows), _delays_s(source, destination, changes)
+        return rate, delays_s, _comparison_s((source, destination), environment, compared_rows)
 
 
 def main() -> int:
     """Print the figures; fail if one misses its goal."""
     print(describe())
-    rate, delays_s = measure(ROWS, CHANGES)
+    rate, delays_s, comparison_s = measure(ROWS, CHANGES, COMPARED_ROWS)
     print(f"loading: {rate:,.0f} rows per second (goal: {RATE_GOAL:,})")
     median_s, longest_s = statistics.median(delays_s), max(delays_s)
     print(f"delay: median {median_s:.1f} s, longest {longest_s:.1f} s (goal: {DELAY_GOAL_S} s)")
-    return int(rate < RATE_GOAL or longest_s > DELAY_GOAL_S)
+    print(f"comparison: {comparison_s:.1f} s (goal: {COMPARISON_GOAL_S} s)")
+    return int(rate < RATE_GOAL or longest_s > DELAY_GOAL_S or comparison_s > COMPARISON_GOAL_S)
 
 
 if __name__ == "__main__":

@@ -12,6 +12,7 @@ from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS
 from monitoring_coordinators import COORDINATOR_SIGNALS
+from monitoring_dead_letters import APPLICATION_DEAD_LETTERS, LOADER_DEAD_LETTERS
 from monitoring_degradation import DEGRADATION_SIGNALS, ONLY_DEMOTED_LAG, demoted_for
 from monitoring_disk_failures import DISK_FAILURE_SIGNALS
 from monitoring_mirrors import MIRROR_SIGNALS
@@ -315,6 +316,7 @@ ROWS: Final = {
                 "[resend them](queues.md#retries-and-dead-letters)",
             ),
         ),
+        APPLICATION_DEAD_LETTERS,
         Signal(
             "Dead letters not yet written",
             'sum by (job, group) (ottla_share_records{$job, state="archiving"})',
@@ -585,6 +587,7 @@ ROWS: Final = {
             legend="{{connector}}",
             unit="bytes",
         ),
+        LOADER_DEAD_LETTERS,
         Signal(
             "Connectors retaining too much WAL",
             "max by (job, connector) (ottla_connect_is_retaining_too_much_wal{$connect_job})",

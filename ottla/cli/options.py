@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import click
 
 from ottla.cli.arguments import time_option
@@ -47,3 +49,16 @@ to_timestamp_option = click.option(
     help="Reset to the first record at or after this time: 1h30m (that long ago), "
     "2026-01-31T12:00:00Z, or milliseconds since 1970.",
 )
+
+
+letter_ids = click.argument("ids", metavar="[ID]...", nargs=-1)
+all_letters_option = click.option(
+    "--all", "wants_all", is_flag=True, help="Select all dead letters."
+)
+
+
+def selected_letters(ids: Sequence[str], *, wants_all: bool) -> Sequence[str] | None:
+    """Return the ids of the dead letters that a command is for; ``None`` stands for all."""
+    if bool(ids) == wants_all:
+        raise click.UsageError("specify either the IDs of dead letters or --all")
+    return ids or None

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 _TABS: Final = str.maketrans("\t\n\r", "   ")
 
+CELL_CHARACTERS_MAX: Final = 200
+
 
 class ByteCount(int):
     """A number of bytes: people see ``1.5 MB``, programs the number."""
@@ -143,3 +145,9 @@ def _cell(value: object) -> str:
     if isinstance(value, ByteCount):
         return as_size(value)
     return f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else str(value)
+
+
+def cell_of(text: str) -> str:
+    """Return a user's text as a cell of a table: escaped and shortened."""
+    text = printable(text)
+    return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"

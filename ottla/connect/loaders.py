@@ -59,11 +59,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
         """Read a loader's settings."""
         return cls(
             loader=config["name"],
-            connection={
-                key.removeprefix("database.").replace("hostname", "host"): value
-                for key, value in config.items()
-                if key.startswith("database.")
-            },
+            connection=libpq_parameters(config),
             connector=config.get(CONNECTOR, ""),
             schema=config.get(_SCHEMA, ""),
             key=[each for each in config.get(_KEY, "").split(",") if each],
@@ -75,8 +71,33 @@ class Loads(msgspec.Struct, frozen=True, kw_only=True):
 
     stopped: dict[str, str] = {}
     """The reason and the remedy, by topic."""
+    copying: list[str] = []
+    """The topics whose tables are being filled, or filled again."""
+    dead_letters: int = 0
+    resent: int = 0
+    """Those of the letters that the loader has yet to try again."""
     error: str = ""
     """Why the worker cannot query the destination."""
+
+
+class DeadLetter(msgspec.Struct, frozen=True, kw_only=True):
+    """A record that a loader has set aside, with the start of its key and its value."""
+
+    id: int
+    topic: str
+    partition: int
+    offset: int
+    reason: str
+    failed_at_ms: int
+    key: bytes | None
+    value: bytes | None
+
+
+def libpq_parameters(config: Mapping[str, str]) -> dict[str, str]:
+    """Return how a connector or a loader reaches its database, without what only Java knows."""
+    names = ("hostname", "port", "user", "dbname", "password", *postgres.TLS_OPTIONS)
+    given = {name: config.get(f"database.{name}") for name in names}
+    return {name.replace("hostname", "host"): value for name, value in given.items() if value}
 
 
 def is_loader(config: Mapping[str, str]) -> bool:

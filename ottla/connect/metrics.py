@@ -17,6 +17,10 @@ _OF_CONNECTORS: Final[Mapping[str, tuple[str, Callable[[Report], int | None]]]] 
         "Whether the connector has failed, lost its database or slot, or stopped loading a table",
         lambda each: not FAILURES.isdisjoint(problems_of(each)),
     ),
+    "ottla_connect_dead_letters": (
+        "Records that the loader has set aside, and that are neither resent nor discarded",
+        lambda each: each.loads.dead_letters if each.loads else None,
+    ),
     "ottla_connect_retained_wal_bytes": (
         "Write-ahead log that PostgreSQL retains for the connector",
         lambda each: each.slot.retained_bytes if each.slot else None,

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, parse_qsl, unquote, urlsplit
 
@@ -24,6 +25,7 @@ DEBEZIUM_CLASS: Final = "io.debezium.connector.postgresql.PostgresConnector"
 _JSON: Final = "org.apache.kafka.connect.json.JsonConverter"
 SCHEMES: Final = ("postgres", "postgresql")
 PORT_DEFAULT: Final = 5432
+TLS_OPTIONS: Final = ("sslmode", "sslrootcert", "sslcert", "sslkey")
 SLOT_CHARACTERS_MAX: Final = 63
 """Of a name in PostgreSQL."""
 
@@ -78,8 +80,7 @@ DEFAULTS: Final = (
     Default(
         "publication.autocreate.mode",
         "filtered",
-        "publishes only the selected tables that have a key; `disabled` uses a publication "
-        "that you have created",
+        "publishes only the selected tables; `disabled` uses a publication that you have created",
     ),
     Default(
         "heartbeat.interval.ms",
@@ -202,6 +203,12 @@ def stored_state(offsets: Offsets, name: str) -> Mapping[str, str]:
     return next((each["offset"] for each in offsets if each["partition"] == {"ottla": name}), {})
 
 
+def position_in(offsets: Offsets) -> int:
+    """Return a position in the WAL; the topics have all transactions that committed before it."""
+    positions = (each["offset"].get("lsn", 0) for each in offsets if "server" in each["partition"])
+    return int(max(positions, default=0))
+
+
 def wal_warning_bytes(config: Mapping[str, str]) -> int:
     """Return how much retained WAL is a problem. Raises :exc:`ConnectError`."""
     try:
@@ -252,7 +259,7 @@ def connector_config(
         "topic.prefix": name,
         "slot.name": slot,
         "publication.name": slot,
-        **_options(parts),
+        **_options(parts, environment),
         **{default.key: default.value for default in DEFAULTS},
     }
     if password:
@@ -280,13 +287,17 @@ def _port(parts: SplitResult, environment: Mapping[str, str]) -> int:
         ) from error
 
 
-def _options(parts: SplitResult) -> dict[str, str]:
-    """Return what stands behind ``?`` as Debezium calls it."""
-    options = dict(parse_qsl(parts.query))
-    unknown = sorted(options.keys() - {"sslmode", "sslrootcert", "sslcert", "sslkey"})
+def _options(parts: SplitResult, environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the options after ``?``, or else of ``PGSSLMODE`` and the like, as Debezium's."""
+    options = {it: text for it in TLS_OPTIONS if (text := environment.get(f"PG{it.upper()}"))}
+    options |= parse_qsl(parts.query)
+    unknown = sorted(options.keys() - set(TLS_OPTIONS))
     if unknown:
         raise ConnectError(
             f"{unknown[0]!r} in the database address is not supported; --set KEY=VALUE takes any "
             "Debezium setting"
         )
+    # The worker has another working directory.
+    files = {key: Path(value).expanduser() for key, value in options.items() if key != "sslmode"}
+    options |= {key: str(file.absolute()) for key, file in files.items() if file.is_file()}
     return {f"database.{key}": value for key, value in options.items()}

@@ -7,8 +7,8 @@ from enum import Enum
 from typing import Final
 
 from ottla.connect.reports import Report
-from ottla.connect.tasks import FAILED
-from ottla.model.wording import as_size, named, plural
+from ottla.connect.tasks import FAILED, RUNNING
+from ottla.model.wording import as_size, counted, named, plural
 
 
 class Problem(Enum):
@@ -19,6 +19,8 @@ class Problem(Enum):
     """Debezium retries a lost connection for ever, and its task counts as running meanwhile."""
     TOPICS_STOPPED = "topics stopped"
     """A loader cannot write some of its tables, and continues with the others."""
+    DEAD_LETTERS = "dead letters"
+    """A loader has set records aside, so its tables lack them."""
     SLOT_LOST = "slot lost"
     WAL_RETAINED = "WAL retained"
     UNTRANSLATED = "untranslated"
@@ -47,6 +49,8 @@ def problems_of(report: Report) -> dict[Problem, str]:
         problems[Problem.NO_DATABASE] = f"cannot query its database: {database.error}"
     if report.loads is not None and report.loads.stopped:
         problems[Problem.TOPICS_STOPPED] = f"has stopped loading {_reasons(report.loads.stopped)}"
+    if report.loads is not None and report.loads.dead_letters:
+        problems[Problem.DEAD_LETTERS] = f"has {counted(report.loads.dead_letters, 'dead letter')}"
     if slot is not None and slot.retained_bytes is not None:
         retains = f"makes PostgreSQL retain {as_size(slot.retained_bytes)} of WAL"
         if slot.limit_bytes and slot.retained_bytes > slot.limit_bytes // 2:
@@ -61,6 +65,19 @@ def problems_of(report: Report) -> dict[Problem, str]:
             "which could skip unread records after a move"
         )
     return problems
+
+
+def state_of(report: Report) -> str:
+    """Return Kafka Connect's state, or ``FAILING`` if it runs, but changes do not arrive."""
+    is_failing = report.status.state == RUNNING and not FAILURES.isdisjoint(problems_of(report))
+    return "FAILING" if is_failing else report.status.state
+
+
+def progress_of(report: Report) -> str:
+    """Return how far a connector's snapshot is, or which tables a loader is filling."""
+    if report.loads is not None and report.loads.copying:
+        return f"in progress: the copy of {named(report.loads.copying)} is incomplete"
+    return str(report.snapshot or "")
 
 
 def _reasons(stopped: Mapping[str, str]) -> str:

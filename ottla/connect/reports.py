@@ -127,7 +127,7 @@ def report(
 def _loads(client: WorkerClient, name: str, redacted: Callable[[str], str]) -> loaders.Loads:
     loads = msgspec.convert(client.loads(name) or {}, loaders.Loads)
     stopped = {topic: redacted(reason) for topic, reason in loads.stopped.items()}
-    return loaders.Loads(stopped=stopped, error=redacted(loads.error))
+    return replace(loads, stopped=stopped, error=redacted(loads.error))
 
 
 def _slot(client: WorkerClient, name: str, config: Mapping[str, str]) -> postgres.Slot | None:

@@ -133,6 +133,15 @@ def put_away(
     return put
 
 
+def taken_out(name: str, config: Mapping[str, str], folder: Path) -> dict[str, str]:
+    """Reverse :func:`put_away`. A setting is omitted if this user cannot read its secret."""
+    stored = {}
+    with suppress(OSError):
+        stored = {_reference(file): file.read_text() for file in _place(name, folder).iterdir()}
+    values = {key: stored.get(value, value) for key, value in config.items()}
+    return {k: v for k, v in values.items() if config[k] in stored or not _REFERENCE.search(v)}
+
+
 def take_back(name: str, config: Mapping[str, str], put: Mapping[str, str], folder: Path) -> None:
     """Remove the files that :func:`put_away` wrote when it turned ``config`` into ``put``."""
     written = set(put.values()) - set(config.values())

@@ -108,8 +108,6 @@ class WorkerPlan:
     host: str
     port: int
     secrets: Path
-    certificates: Path | None = None
-    """Directory with the files of a client that ``ottla certs create`` made."""
     settings: Mapping[str, str] = field(default_factory=dict)
     """Additional settings, which outrank all others."""
 
@@ -142,7 +140,6 @@ class WorkerPlan:
             "rest.advertised.host.name": self.host,
             "rest.advertised.port": str(self.port),
             "config.providers.directory.param.allowed.paths": str(self.secrets),
-            **_tls(self.certificates),
             **self.settings,
             **lists,
         }
@@ -240,20 +237,6 @@ def _pass_on(log: IO[bytes], secrets: Callable[[], Iterable[str]]) -> None:
             with suppress(OSError):  # the worker must not block if nobody reads its log
                 sys.stderr.write(with_priority(text, level))
                 sys.stderr.flush()
-
-
-def _tls(certificates: Path | None) -> dict[str, str]:
-    if certificates is None:
-        return {}
-    connection = {
-        "security.protocol": "SSL",
-        "ssl.truststore.type": "PEM",
-        "ssl.truststore.location": str(certificates / "ca.pem"),
-        "ssl.keystore.type": "PEM",
-        "ssl.keystore.certificate.chain": (certificates / "client.pem").read_text(),
-        "ssl.keystore.key": (certificates / "client-key.pem").read_text(),
-    }
-    return for_all_clients(connection)
 
 
 def for_all_clients(settings: Mapping[str, str]) -> dict[str, str]:

@@ -8,7 +8,7 @@ import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Literal
 from urllib.parse import quote, urlsplit
 
 import msgspec
@@ -20,6 +20,7 @@ from ottla.connect.errors import (
     UnknownConnectorError,
     WorkerUnavailableError,
 )
+from ottla.connect.loaders import DeadLetter
 from ottla.connect.login import PASSWORD_VARIABLE, authorization
 from ottla.connect.positions import Commit, SharedEnd, SourcePartition
 from ottla.connect.secrets import redact
@@ -45,6 +46,9 @@ PORT_DEFAULT: Final = 8083
 URL_DEFAULT: Final = f"http://127.0.0.1:{PORT_DEFAULT}"
 
 _RETRY_PAUSE_S: Final = 0.5
+
+type _IdRanges = Sequence[tuple[int, int]]
+"""Each has its first and its last id."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +141,27 @@ class WorkerClient:
         """
         found = self._positions("PUT", f"{_path(name)}/unloaded", dict(ends))
         return msgspec.convert(found, dict[str, int])
+
+    def dead_letters(self, name: str, ids: _IdRanges, limit: int) -> list[DeadLetter]:
+        """Return a loader's oldest dead letters among these."""
+        found = self._letters(name, "list", ids, limit)
+        return [msgspec.json.decode(each, type=DeadLetter) for each in found]
+
+    def resolve_dead_letters(
+        self, name: str, action: Literal["find", "resend", "discard"], ids: _IdRanges
+    ) -> list[int]:
+        """Return the ids of the dead letters to which the action has applied."""
+        return [int(each) for each in self._letters(name, action, ids, 0)]
+
+    def _letters(self, name: str, action: str, ids: _IdRanges, limit: int) -> list[str]:
+        selected = {"firsts": [it[0] for it in ids], "lasts": [it[1] for it in ids], "limit": limit}
+        path, failure = f"{_path(name)}/dead-letters/{action}", "cannot reach the dead letters"
+        return msgspec.convert(self._positions("PUT", path, selected, failure), list[str])
+
+    def resume_tables(self, name: str) -> list[str]:
+        """Let a loader continue where most records fail; return the topics that had stopped."""
+        path, failure = f"{_path(name)}/resumed-tables", "cannot resume its stopped tables"
+        return msgspec.convert(self._positions("PUT", path, {}, failure), list[str])
 
     def drop_publication(self, name: str) -> list[str] | None:
         """Drop a stopped connector's slot and publication; return what is left to do."""

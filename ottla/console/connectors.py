@@ -16,7 +16,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
 from ottla.connect.errors import ConnectError, WorkerUnavailableError
-from ottla.connect.problems import all_warnings
+from ottla.connect.problems import all_warnings, progress_of, state_of
 from ottla.connect.reports import all_reports, report
 from ottla.connect.secrets import redact, secrets_directory
 from ottla.connect.worker_client import WorkerClient
@@ -55,6 +55,8 @@ async def connectors_page(page: Page) -> Response:
         "connectors.html",
         reports=reports,
         all_warnings=all_warnings,
+        progress_of=progress_of,
+        state_of=state_of,
         worker=redact(page.clients.connect_worker),
     )
 
@@ -73,6 +75,7 @@ async def _connector_page(page: Page, name: str) -> Response:
         connector=found.status,
         warnings=all_warnings(found),
         snapshot=found.snapshot,
+        progress=progress_of(found),
         slot=found.slot,
         config=sorted(found.config.items()),
     )

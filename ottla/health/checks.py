@@ -92,6 +92,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     client_checks.check_backlogs,
     client_checks.check_missed_records,
     client_checks.check_queues,
+    client_checks.check_dead_letters,
     client_checks.check_transactions,
     producer_checks.check_evictions,
     coordinator_checks.check_memory,

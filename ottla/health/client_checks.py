@@ -11,6 +11,7 @@ from ottla.health.commands import about
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
 from ottla.health.group_watch import BACKLOG_AGE_MAX_MS
+from ottla.model.dead_letters import TOPIC_PREFIX
 from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import missed_text
 from ottla.model.queues import KEEP_UNFINISHED
@@ -176,6 +177,19 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
                 command=about(name, "ottla queue dead-letters NAME"),
                 queue=name,
             )
+
+
+def check_dead_letters(facts: Facts) -> Iterator[Finding]:
+    """Find stream applications and other consumer groups that have set records aside."""
+    for name, count in sorted(facts.dead_letters.items()):
+        yield Finding(
+            severity=Severity.WARNING,
+            check="groups",
+            problem=f"Group {name} has {counted(count, 'dead letter')}, which its results lack.",
+            remedy="Fix their cause, then resend or discard them.",
+            command=about(name, "ottla queue dead-letters NAME"),
+            topics=(TOPIC_PREFIX + name,),
+        )
 
 
 def _may_lose_jobs(queue: QueueDescription, facts: Facts) -> bool:

@@ -17,8 +17,11 @@ from ottla.client.addresses import Address, parse_addresses
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import REPORTS_TOPIC, BackupReport, last_report
 from ottla.client.admin.checked_access import known_users, rule_problems
+from ottla.client.admin.dead_letters import pending_letters
 from ottla.client.admin.lags import CONSUMER_GROUP_TYPES, GroupLag, lags_of_groups
+from ottla.client.admin.letter_topic import LetterTopic
 from ottla.client.admin.listed_configs import configs_or_errors
+from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.pages import in_pages
 from ottla.client.admin.queue_state import QueueDescription, describe_queues, list_queues
 from ottla.client.admin.session import session_of
@@ -42,6 +45,7 @@ from ottla.health.machine_checks import GRPC
 from ottla.health.omissions import Omissions
 from ottla.model.acls import Permission
 from ottla.model.administration import BrokerDescription, ConfigEntry, ConfigResource, own_values
+from ottla.model.dead_letters import TOPIC_PREFIX
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupIdNotFoundError,
@@ -177,6 +181,7 @@ class Collector:
             has_all_readers=self._has_all_readers,
             transactions=tuple(transactions),
             queues=tuple(queues),
+            dead_letters=await self._dead_letters(groups, topics or ()),
             backlogs={lag.group.group_id: seen.backlog for lag, seen in groups if seen.backlog},
             broker_settings=dict(zip(serving, broker_settings, strict=True)),
             connect=connect,
@@ -351,6 +356,19 @@ class Collector:
         }
         self._omissions.add_failures("dead letters of queue", letters, is_needed=False)
         return list(found.values())
+
+    async def _dead_letters(
+        self, groups: Sequence[tuple[GroupLag, Observation]], topics: Sequence[TopicDescription]
+    ) -> dict[str, int]:
+        async def count(letters: LetterTopic) -> int:
+            pending = pending_letters(self._admin, letters)
+            what = f"dead letters of group {letters.group}"
+            return (await self._seen(what, pending, is_needed=False) or OffsetSet()).count
+
+        names, present = [lag.group.group_id for lag, _ in groups], {each.name for each in topics}
+        own = [LetterTopic(TOPIC_PREFIX + it, it) for it in names if TOPIC_PREFIX + it in present]
+        counts = zip(own, await for_each(own, count, at_once=AT_ONCE), strict=True)
+        return {letters.group: number for letters, number in counts if number}
 
     async def _transactions(self) -> list[TransactionDescription]:
         listing = self._admin.list_transactions(

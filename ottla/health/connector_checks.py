@@ -10,6 +10,7 @@ from ottla.health.commands import about
 from ottla.health.connector_facts import WORKER_SETTING
 from ottla.health.facts import Facts
 from ottla.health.finding import Finding, Severity
+from ottla.model.replacing import replace
 from ottla.model.wording import counted, named, plural
 
 _CHECK: Final = "connectors"
@@ -17,6 +18,8 @@ _REMEDIES: Final = {
     Problem.FAILED: "Fix the cause, then restart the connector.",
     Problem.NO_DATABASE: "Check that PostgreSQL is running, and accepts the connector's user.",
     Problem.TOPICS_STOPPED: "Remove the cause in the destination; loading then continues.",
+    Problem.DEAD_LETTERS: "Its tables lack these records. Fix their cause, then resend or discard "
+    "them.",
     Problem.SLOT_LOST: "Remove the connector and add it again; keep its topics.",
     Problem.WAL_RETAINED: "Get the connector running, or remove it, before the database's disk is "
     "full. If it is running, look for a long transaction in the database.",
@@ -62,7 +65,10 @@ def check_connectors(facts: Facts) -> Iterator[Finding]:
         name = report.status.name
         for problem, text in problems_of(report).items():
             severity = Severity.ERROR if problem in FAILURES else Severity.WARNING
-            yield _described(name, severity, f"{text.rstrip('.')}.", _REMEDIES[problem])
+            finding = _described(name, severity, f"{text.rstrip('.')}.", _REMEDIES[problem])
+            if problem is Problem.DEAD_LETTERS:
+                finding = replace(finding, command=about(name, "ottla connect dead-letters NAME"))
+            yield finding
         if report.warnings:
             warnings = counted(len(report.warnings), "warning")
             text = f"has {warnings}, so its topics may differ from their source."

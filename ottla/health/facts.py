@@ -113,6 +113,8 @@ class Facts:
     has_all_readers: bool = True
     """Whether the progress of every group and queue was seen."""
     queues: tuple[QueueDescription, ...] = ()
+    dead_letters: Mapping[str, int] = field(default_factory=dict)
+    """The unresolved ones of each consumer group that has any."""
     transactions: tuple[TransactionDescription, ...] = ()
     connect: ConnectFacts | None = None
     backups: BackupReport | None = None

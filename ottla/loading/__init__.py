@@ -1,11 +1,13 @@
 """Writes records to PostgreSQL, for ``ottla connect load`` and the sink of ``ottla.streams``.
 
-Both use ``table.py``, ``changes.py`` and ``growth.py``. The rest is the command's loader, which a
-task of Kafka Connect runs as a child process (``LoaderTask.java``). Read it in this order:
+Both use ``table.py``, ``rows.py``, ``changes.py`` and ``growth.py``; ``exact_values.py`` and
+``names.py`` have PostgreSQL's rules. The rest is the command's loader, which a task of Kafka
+Connect runs as a child process (``LoaderTask.java``). Read it in this order:
 
 * ``messages.py`` and ``__main__.py``: what the task and the loader tell each other.
 * ``loader.py``: which topics are read, and from where; ``ledger.py`` stores that.
-* ``topic_copy.py``: writes one topic's records; ``migration.py`` creates and alters its table.
+* ``topic_copy.py``: writes one topic's records, or sets them aside in ``dead_letters.py``.
+* ``record_changes.py``: what a record does to its row; ``migration.py`` creates and alters tables.
 * ``erasures.py``: applies erasures, for which ``row_origins.py`` stores the record of each row.
 * ``decoding.py``, ``shapes.py`` and ``schema_shapes.py``: the rows and columns of records.
 """

@@ -1,13 +1,13 @@
 """Applies records to tables, and tells a rejected row from other errors."""
 
-from __future__ import annotations
-
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from ottla.loading.column_types import INTEGER_BITS
+from ottla.loading.names import quoted
 from ottla.loading.table import Row, Table, as_json
 from ottla.model.wording import why_invalid
 
@@ -19,6 +19,9 @@ _CAUSED_BY_A_ROW: Final = ("21", "22", "23", "27", "44", "54", "P0", "42601")
 and the syntax of a value, as in ``tsvector``."""
 
 _FOREIGN_KEY: Final = ("23503", "23001")
+
+_COMPARED_AS_SENT: Final = frozenset({*INTEGER_BITS, "text", "uuid", "boolean"})
+_NUMBER: Final = "(number)"
 
 
 class RowRejectedError(Exception):
@@ -54,51 +57,70 @@ def reason_of(error: Exception) -> str:
     return " ".join(f"{diagnosis.message_primary}{detail}".split())
 
 
-@dataclass(slots=True)
-class Changes:
+class Change[T](NamedTuple):
+    """What one record does to its row."""
+
+    source: T
+    row: Row
+    """Of a deletion, only the primary key."""
+    is_deletion: bool = False
+
+
+class Changes[T]:
     """What some records do to a table, taken together; deletions come first."""
 
-    table: Table
-    deleted: dict[str, Row] = field(default_factory=dict)
-    written: dict[str, Row] = field(default_factory=dict)
+    def __init__(self, connection: Connection, table: Table, changes: Sequence[Change[T]]) -> None:
+        self.table = table
+        self.deleted: dict[object, Row] = {}
+        self.written: dict[object, Row] = {}
+        self.sources: dict[object, T] = {}
+        """The last one of each row."""
+        ids = _row_ids(connection, table, [each.row for each in changes])
+        for row_id, (source, row, is_deletion) in zip(ids, changes, strict=True):
+            self.sources[row_id] = source
+            if is_deletion:
+                self.deleted[row_id] = row
+                self.written.pop(row_id, None)
+            elif row_id in self.written:
+                self.written[row_id] = self.written[row_id] | row
+            else:
+                self.written[row_id] = row
 
-    def add(self, key: object, value: object) -> str:
-        """Add a record; return its row's id. :exc:`ValueError` if it is not a row of the table."""
-        source = key if value is None else value
-        primary_key = self.table.primary_key
-        if not isinstance(source, Mapping) or not source.keys() >= set(primary_key):
-            part = "key" if value is None else "value"
-            columns = ", ".join(primary_key)
-            raise ValueError(f"its {part} is not a JSON object with the primary key ({columns})")
-        row_key = self.table.row_of({column: source[column] for column in primary_key})
-        row_id = repr([*row_key.values()])
-        if value is None:
-            self.deleted[row_id] = row_key
-            self.written.pop(row_id, None)
-        else:
-            row = self.written.setdefault(row_id, {})
-            if self.table.omitted_as_null:
-                row.update(self.table.nulls_for(source))
-            row.update(self.table.row_of(source))
-        return row_id
-
-    def statements(self) -> Iterator[tuple[str, list[str]]]:
-        """Yield each statement with its parameters."""
+    def statements(self, *, apart: bool = False) -> Iterator[tuple[str, list[str]]]:
+        """Yield each statement with its parameters; ``apart`` separates updates and insertions."""
         if self.deleted:
             yield self.table.deletion(), [as_json(self.deleted.values())]
-        for columns, rows in self._rows_by_columns():
+        groups: defaultdict[frozenset[str], list[Row]] = defaultdict(list)
+        for row in self.written.values():
+            groups[frozenset(row)].append(row)
+        for rows in groups.values():
             document = as_json(rows)
-            for statement in self.table.writes(columns):
+            for statement in self.table.writes(list(rows[0]), apart=apart):
                 yield statement, [document]
 
-    def _rows_by_columns(self) -> Iterable[tuple[tuple[str, ...], list[Row]]]:
-        groups: defaultdict[tuple[str, ...], list[Row]] = defaultdict(list)
-        for row in self.written.values():
-            groups[tuple(sorted(row))].append(row)
-        return groups.items()
+
+def check_key(table: Table, row: Row, part: str) -> None:
+    """Raise :exc:`ValueError` unless a record's key or value has given a row its primary key."""
+    for name in table.primary_key:
+        if row.get(name) is None:
+            raise ValueError(f"its {part} has no field {name!r} for the primary key")
 
 
-def apply_in_order(connection: Connection, all_changes: Sequence[Changes]) -> None:
+def _row_ids(connection: Connection, table: Table, rows: Sequence[Row]) -> Iterable[object]:
+    """Only the database knows that 1.0 equals 1.00, or that two texts mean the same time."""
+    names = table.primary_key
+    columns = [table.columns[name] for name in names]
+    if all(each.type in _COMPARED_AS_SENT and not each.has_own_collation for each in columns):
+        return map(itemgetter(*names), rows)
+    keys = ({name: row[name] for name in names} | {_NUMBER: n} for n, row in enumerate(rows))
+    query = (
+        f"WITH {table.given(names, _NUMBER)} SELECT dense_rank() OVER "  # noqa: S608 -- names are quoted
+        f"(ORDER BY {', '.join(map(quoted, names))}) FROM given ORDER BY {quoted(_NUMBER)}::integer"
+    )
+    return connection.execute(query, [as_json(keys)]).fetchall() if rows else ()
+
+
+def apply_in_order[T](connection: Connection, all_changes: Sequence[Changes[T]]) -> None:
     """Run the statements of each table in turn."""
     for changes in all_changes:
         for statement in changes.statements():

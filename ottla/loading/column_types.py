@@ -1,7 +1,5 @@
 """Chooses PostgreSQL's types for values and declared types, and knows which type is wider."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import date, datetime, time
@@ -12,6 +10,12 @@ from uuid import UUID
 from ottla.record.declared_types import Declared
 
 INTEGER_BITS: Final = {"smallint": 16, "integer": 32, "bigint": 64}
+FLOATS: Final = ("real", "double precision")
+NUMBERS: Final = frozenset({*INTEGER_BITS, *FLOATS, "numeric"})
+JSON_TYPES: Final = frozenset({"json", "jsonb"})
+
+ZONED: Final = "timestamp with time zone"
+LOCAL: Final = "timestamp without time zone"
 
 _OF_CLASSES: Final[Mapping[type, str]] = {
     bool: "boolean",
@@ -27,20 +31,31 @@ _OF_DECLARED: Final = {
     "float": "real",
     "double": "double precision",
     "time": "time without time zone",
-    "timestamp": "timestamp without time zone",
-    "timestamptz": "timestamp with time zone",
+    "timestamp": LOCAL,
+    "timestamptz": ZONED,
     "blob": "bytea",
     "json": "jsonb",
 }
 _CHAINS: Final = (
     ("smallint", "integer", "bigint", "numeric"),
-    ("smallint", "integer", "real", "double precision"),
-    ("bigint", "double precision"),
+    ("smallint", "real", "double precision"),
+    ("integer", "double precision"),
     ("character varying", "text"),
 )
-"""Avro's promotions are among them, although a float may round a large integer."""
 
 _LIMITED: Final = re.compile(r"(character varying|numeric)\((\d+)(?:,(\d+))?\)")
+_MODIFIER: Final = re.compile(r"\(([-\d,]+)\)")
+
+
+def plain_name(kind: str) -> str:
+    """Return a type without its length or precision, and that of an array's elements."""
+    return _MODIFIER.sub("", kind).removesuffix("[]")
+
+
+def modifiers_of(kind: str) -> list[int]:
+    """Return the numbers in a type's parentheses."""
+    found = _MODIFIER.search(kind)
+    return [int(each) for each in found[1].split(",")] if found else []
 
 
 def type_of_value(value: object) -> str:
@@ -48,11 +63,11 @@ def type_of_value(value: object) -> str:
     if type(value) is int:
         return "bigint" if fits(value, "bigint") else "numeric"
     if isinstance(value, datetime):
-        return _OF_DECLARED["timestamptz" if value.tzinfo else "timestamp"]
+        return ZONED if value.tzinfo else LOCAL
     return _OF_CLASSES.get(type(value), "jsonb")
 
 
-def fits(number: float, integer_type: str) -> bool:
+def fits(number: object, integer_type: str) -> bool:
     """Whether a column of that type holds the number."""
     limit = 1 << INTEGER_BITS[integer_type] - 1
     return type(number) is int and -limit <= number < limit
@@ -69,7 +84,7 @@ def type_of_declared(declared: Declared) -> str:
 
 
 def is_wider(new: str, old: str) -> bool:
-    """Whether ``new`` is another type that accepts all values of ``old``."""
+    """Whether ``new`` is another type that has all values of ``old``."""
     if new == old:
         return False
     if new.endswith("[]") and old.endswith("[]"):
@@ -81,3 +96,14 @@ def is_wider(new: str, old: str) -> bool:
     if limited:
         return new == limited[1] or is_wider(new, limited[1])
     return any(old in chain and new in chain[chain.index(old) :] for chain in _CHAINS)
+
+
+def common_number(first: str, second: str) -> str | None:
+    """Return a type with all numbers of two others; ``None`` unless both have numbers."""
+    is_array = first.endswith("[]")
+    if not {plain_name(first), plain_name(second)} <= NUMBERS or is_array != second.endswith("[]"):
+        return None
+    for each in (first, second, "double precision" + "[]" * is_array):
+        if all(each == other or is_wider(each, other) for other in (first, second)):
+            return each
+    return "numeric" + "[]" * is_array

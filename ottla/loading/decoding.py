@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.registry_settings import parse_urls
+from ottla.connect.cluster_login import CERTIFICATE_FILE, KEY_FILE
 from ottla.connect.loaders import REGISTRY
 from ottla.loading import digits
 from ottla.loading.messages import Record, Start
@@ -67,7 +68,7 @@ class Decoder:
             value, shape = self._decoded(frame), self._shape(frame)
         else:
             try:
-                value = digits.decode(record.value)
+                value = digits.decode_exactly(record.value)
             except ValueError as error:
                 raise ValueError(f"its value has no schema, and is not JSON ({error})") from error
         return Row(record, value if isinstance(value, dict) else {RAW_VALUE: value}, shape)
@@ -80,14 +81,14 @@ class Decoder:
             if frame := _frame(record, record.key, "key"):
                 return self._decoded(frame)
             if record.key.startswith(b"{"):
-                return digits.decode(record.key)
+                return digits.decode_exactly(record.key)
         with suppress(UnicodeDecodeError):
             if b"\0" not in record.key:
                 return record.key.decode()
         return f"\\x{record.key.hex()}"
 
     def _decoded(self, frame: Frame) -> object:
-        return digits.decode(self._schema(frame.schema_id).codec.to_json(frame.body))
+        return digits.decode_exactly(self._schema(frame.schema_id).codec.to_json(frame.body))
 
     def _shape(self, frame: Frame) -> Shape:
         schema = self._schema(frame.schema_id)
@@ -141,7 +142,7 @@ def _frame(record: Record, content: bytes, part: Part) -> Frame | None:
     frame = frame_of(content, list(record.headers.items()), part)
     if frame is not None and looks_like_json(content):
         with suppress(ValueError):  # a program that transformed the record kept its headers
-            digits.decode(content)
+            digits.decode_exactly(content)
             return None
     return frame
 
@@ -153,10 +154,10 @@ def credentials(kafka: Mapping[str, str]) -> dict[str, Any]:
     )
     found: dict[str, Any] = {name: re.sub(r"\\(.)", r"\1", text) for name, text in login}
     if kafka.get("ssl.truststore.type") == "PEM" and "ssl.truststore.location" in kafka:
-        found["ssl_ca_location"] = ca = Path(kafka["ssl.truststore.location"])
-        if "ssl.keystore.key" in kafka:  # from 'ottla connect up --certs'
-            found["ssl_certificate_location"] = ca.with_name("client.pem")
-            found["ssl_key_location"] = ca.with_name("client-key.pem")
+        found["ssl_ca_location"] = Path(kafka["ssl.truststore.location"])
+    if CERTIFICATE_FILE in kafka:
+        found["ssl_certificate_location"] = Path(kafka[CERTIFICATE_FILE])
+        found["ssl_key_location"] = Path(kafka[KEY_FILE])
     if kafka.get("ssl.keystore.type") == "PEM" and (both := kafka.get("ssl.keystore.location")):
         found["ssl_certificate_location"] = found["ssl_key_location"] = Path(both)
     return found

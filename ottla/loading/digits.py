@@ -1,10 +1,9 @@
-"""Keeps the digits of JSON numbers that a float would round, for sinks that can store them.
+"""Keeps the digits of JSON numbers that a float would round.
 
-Applications calculate with floats, and Quix Streams cannot serialize a subclass of ``float``. So
-the dictionary carries the texts instead, which count for the fields that are still unchanged.
+A loader reads such numbers as decimals. Applications calculate with floats, and Quix Streams cannot
+serialize a subclass of ``float``. So their dictionary carries the texts instead, which count for
+the fields that are still unchanged.
 """
-
-from __future__ import annotations
 
 import re
 from collections.abc import Mapping
@@ -13,8 +12,12 @@ from typing import Final
 
 import msgspec
 
-_LONG_FRACTION: Final = re.compile(rb"(?<![\d.])(?=[\d.]{17})\d++\.\d++")
+_MAY_BE_ROUNDED: Final = re.compile(
+    rb"(?<![\d.])(?=[\d.]{17}|[\d.]++[eE]-3\d\d)\d++(?:\.\d++(?:[eE][+-]?\d{1,4})?|[eE][+-]?\d{1,4})"
+)
 _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
+
+decode_exactly: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
 class RoundedFields(dict[str, object]):
@@ -34,13 +37,18 @@ def decode(text: bytes) -> object:
     return value
 
 
-def exact_json(fields: Mapping[str, object], name: str) -> str | None:
-    """Return the JSON of a field that was rounded, and has not been changed since."""
-    text = fields.texts.get(name) if isinstance(fields, RoundedFields) else None
-    if text is None or isinstance(fields[name], str) or msgspec.json.decode(text) != fields[name]:
-        return None
-    return text.decode()
+def unrounded(fields: Mapping[str, object]) -> Mapping[str, object]:
+    """Return the fields with raw JSON for those that were rounded, and not changed since."""
+    if not isinstance(fields, RoundedFields):
+        return fields
+    return fields | {
+        name: msgspec.Raw(text)
+        for name, text in fields.texts.items()
+        if not isinstance(fields.get(name, ""), str) and msgspec.json.decode(text) == fields[name]
+    }
 
 
 def _is_rounded(text: bytes) -> bool:
-    return any(Decimal(x.decode()) != Decimal(repr(float(x))) for x in _LONG_FRACTION.findall(text))
+    return any(
+        Decimal(x.decode()) != Decimal(repr(float(x))) for x in _MAY_BE_ROUNDED.findall(text)
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
@@ -15,6 +16,8 @@ from ottla.erasing.fields import plain_content
 from ottla.erasing.origins import Origin, fingerprints_of
 from ottla.erasing.selectors import Selector, SelectorIndex
 from ottla.loading.decoding import Decoder
+from ottla.loading.exact_values import json_text
+from ottla.loading.ledger import Entry
 from ottla.loading.messages import Record
 from ottla.model.ids import TopicPartition
 
@@ -25,6 +28,12 @@ type EpochEnd = Callable[[TopicPartition, int], int | None]
 def topic_id_text(topic_id: UUID) -> str:
     """Return a topic's id as Kafka's clients write it."""
     return base64.urlsafe_b64encode(topic_id.bytes).decode().rstrip("=")
+
+
+def covers_earlier_topic(selector: Selector, entry: Entry) -> bool:
+    """An erasure also covers the earlier topics of its topic's name, but not the later ones."""
+    erasure, is_other = selector.erasure, topic_id_text(selector.topic.topic_id) != entry.topic_id
+    return is_other and erasure.covers_namesakes and entry.created_ms <= erasure.requested_at_ms
 
 
 class ErasedRecords:
@@ -40,6 +49,10 @@ class ErasedRecords:
         for reach in (reach for each in self._selectors for reach in each.topic.partitions):
             self._ends[reach.partition] = max(self._ends[reach.partition], reach.end_offset)
 
+    def __bool__(self) -> bool:
+        """Whether there are any."""
+        return bool(self._selectors)
+
     def remaining(self, topic_id: str, records: Sequence[Record]) -> Sequence[Record]:
         """Return what the brokers leave of records: in a compacted topic, that is tombstones."""
         if not self._ends:
@@ -53,8 +66,17 @@ class ErasedRecords:
                 left.append(replace(record, value=None))
         return left
 
-    def _selecting(self, topic_id: str, record: Record) -> Selector | None:
-        origin = Origin(
+    def includes_letter(self, entry: Entry, record: Record) -> bool:
+        """Return whether a dead letter is erased, even if its topic has been created again."""
+        origin = self._origin(record)
+        return self._selecting(entry.topic_id, record) is not None or any(
+            covers_earlier_topic(each, entry) and each.has_time(record.timestamp_ms)
+            for each in self._index.candidates(origin)
+            if each.has_content(origin)
+        )
+
+    def _origin(self, record: Record) -> Origin:
+        return Origin(
             topic=record.topic,
             partition=record.partition,
             offset=record.offset,
@@ -63,6 +85,9 @@ class ErasedRecords:
             key_fingerprints=self._fingerprints(record, "key"),
             value_fingerprints=self._fingerprints(record, "value"),
         )
+
+    def _selecting(self, topic_id: str, record: Record) -> Selector | None:
+        origin = self._origin(record)
         for each in self._index.candidates(origin):
             is_selected = each.selects(origin) and topic_id_text(each.topic.topic_id) == topic_id
             if is_selected and not self._has_reused_offset(each, record):
@@ -84,4 +109,5 @@ class ErasedRecords:
             if content is None:
                 decoder = self._decoder
                 content = decoder.key(record) if part == "key" else decoder.row(record).value
+                content = json.loads(json_text(content))  # with floats, as the brokers have it
         return fingerprints_of(content, self._index.paths)

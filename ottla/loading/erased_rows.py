@@ -13,11 +13,11 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import lru_cache
-from itertools import product, starmap
+from itertools import accumulate, product, starmap
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -28,11 +28,12 @@ from ottla.erasing.origins import Origin, fingerprints_of
 from ottla.erasing.selectors import Selector, SelectorIndex
 from ottla.loading import row_origins
 from ottla.loading.decoding import Decoder
-from ottla.loading.erased_records import topic_id_text
+from ottla.loading.erased_records import covers_earlier_topic, topic_id_text
 from ottla.loading.ledger import Entry
 from ottla.loading.messages import Record
-from ottla.loading.row_keys import EVENT_KEY
-from ottla.loading.table import Column, Table, as_json, quoted
+from ottla.loading.names import column_name, quoted
+from ottla.loading.row_keys import EVENT_COLUMNS, EVENT_KEY
+from ottla.loading.table import Column, Table, as_json
 from ottla.record.tabular import KEY, OFFSET, PARTITION, RAW_VALUE, TIMESTAMP
 
 _ROWS_PER_FETCH: Final = 10_000
@@ -77,6 +78,7 @@ class ErasedRows:
         self._of_keys = [each for each in self._selectors if each.digests and not each.field]
         is_keyed = not has_key and tuple(table.primary_key) != EVENT_KEY
         self._by_columns = {each for each in self._selectors if _columns_show(each, is_keyed)}
+        self._field_names = _fields_by_column(self._index.paths)
         self._columns = [each for each in table.columns.values() if self._is_compared(each)]
         self._selecting_key = lru_cache(_KEYS_CACHED)(self._find_selecting_key)
 
@@ -108,10 +110,7 @@ class ErasedRows:
         return topic_id_text(selector.topic.topic_id) == self._entry.topic_id
 
     def _applies(self, selector: Selector) -> bool:
-        """An erasure also covers the earlier topics of its topic's name, but not the later ones."""
-        erasure = selector.erasure
-        is_earlier = self._entry.created_ms <= erasure.requested_at_ms
-        return self._is_same_topic(selector) or (erasure.covers_namesakes and is_earlier)
+        return self._is_same_topic(selector) or covers_earlier_topic(selector, self._entry)
 
     def _has_position(self, selector: Selector, row: _Row) -> bool:
         assert row.partition is not None
@@ -148,8 +147,7 @@ class ErasedRows:
             return True
         if not self._index.paths or (self._entry.shape.is_captured and column.is_json):
             return False  # A captured record has JSON as one string.
-        paths = (f"{each}." for each in self._index.paths)
-        return column.name in _WRAPPERS or any(it.startswith(f"{column.name}.") for it in paths)
+        return column.name in _WRAPPERS or column.name in self._field_names
 
     def _rows(self, connection: Connection) -> Iterator[list[_Row]]:
         table = self._table
@@ -219,12 +217,19 @@ class ErasedRows:
     def _fields(self, row: _Row) -> Iterator[tuple[str, str]]:
         paths = self._index.paths
         for column, text in zip(self._columns, row.fields, strict=True):
-            if column.name in paths:
-                yield from ((column.name, each) for each in _spellings(column, text))
+            field = self._field_names.get(column.name, column.name)
+            if field in paths:
+                yield from ((field, each) for each in _spellings(column, text))
             if text and text[0] in "[{":
                 value = json.loads(text)
-                for content in ({column.name: value}, *[value] * (column.name in _WRAPPERS)):
+                for content in ({field: value}, *[value] * (column.name in _WRAPPERS)):
                     yield from (each for each in fields_of(content) if each[0] in paths)
+
+
+def _fields_by_column(paths: Iterable[str]) -> dict[str, str]:
+    """Return the fields with which paths may begin, because a field's own name can have dots."""
+    fields = (it for path in paths for it in accumulate(path.split("."), "{}.{}".format))
+    return {column_name(it, reserved): it for it in fields for reserved in ((), EVENT_COLUMNS)}
 
 
 def _columns_show(selector: Selector, is_keyed: bool) -> bool:  # noqa: FBT001
@@ -252,7 +257,7 @@ def _spellings(column: Column, json_text: str | None) -> set[str]:
     if not isinstance(value, str):
         return {json_text, text_of(value)}
     found = {value}
-    if column.base == "bytea":
+    if column.type == "bytea":
         found.add(base64.b64encode(_bytes_in(value)).decode())
     elif column.type == "uuid":
         found.add(value.upper())

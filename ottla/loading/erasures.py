@@ -19,6 +19,7 @@ from psycopg import Connection
 from ottla.connect.loaders import Target
 from ottla.erasing.selectors import Selector
 from ottla.loading.cluster import Cluster
+from ottla.loading.dead_letters import DeadLetters
 from ottla.loading.decoding import Decoder
 from ottla.loading.erased_records import ErasedRecords
 from ottla.loading.erased_rows import ErasedRows, UnknownOriginsError
@@ -58,7 +59,7 @@ class Erasures:
         self._erasures: list[Erasure] = []
         self._topics: frozenset[str] = frozenset()
         """Those whose erasures are known."""
-        self._must_know = False
+        self._why_unknown = ""
         self._records: dict[str, ErasedRecords] = {}
         self._epoch_end = lru_cache(_EPOCHS_CACHED)(cluster.epoch_end)
         self._copy: ExternalCopy | None = None
@@ -70,9 +71,10 @@ class Erasures:
         """Ask at once, because there may be new topics."""
         self._ask_at_s = -math.inf
 
-    def allows_loading(self, topic: str) -> bool:
+    def check_known(self, topic: str) -> None:
         """A loader that has ever reached a cluster does not start without the erasures."""
-        return topic in self._topics or not self._must_know
+        if self._why_unknown and topic not in self._topics:
+            raise StoppedError(f"its erasures cannot be read: {self._why_unknown}")
 
     def known_for(self, topic: str) -> int:
         """Return the count of a new table, which never gets the records of known erasures."""
@@ -89,14 +91,14 @@ class Erasures:
         """Report, if it is time; then return the topics whose tables lack erasures."""
         if self._clock() < self._ask_at_s:
             return None
-        entries = {topic: entry for topic, entry in ledger.entries().items() if entry.table}
+        entries = {topic: it for topic, it in ledger.entries().items() if it.table or it.letters}
         stored_id = max((each.cluster_id for each in entries.values()), default="")
         self.cluster_id = self.cluster_id or stored_id
         try:
             entries = self._report_readable(ledger, entries, assigned)
         except OttlaError as error:
             is_upgrading = isinstance(error, PolicyViolationError | UnsupportedVersionError)
-            self._must_know = bool(self.cluster_id) and not is_upgrading
+            self._why_unknown = str(error) if self.cluster_id and not is_upgrading else ""
             self._ask_at_s = self._clock() + _RETRY_S
             self._warn(f"erasures cannot be applied for now: {error}")
             return None
@@ -120,12 +122,22 @@ class Erasures:
         )
         with connection.transaction():
             entry = ledger.lock(name)
-            if entry.table is None or self._progress(entry) != self._progress(before):
+            if not entry.topic_id or self._progress(entry) != self._progress(before):
                 raise MovedError
             if selectors:
                 ledger.clear_problem(name)
-                ledger.store(name, self._delete_rows(connection, ledger, entry, selectors, topic))
+                self._delete_letters(ledger.letters(name), entry, selectors)
+                if entry.table is not None:
+                    entry = self._delete_rows(connection, ledger, entry, selectors, topic)
+                ledger.store(name, replace(entry, has_erasures=True))
             ledger.store_progress(name, self.cluster_id, self.end)
+
+    def _delete_letters(
+        self, letters: DeadLetters, entry: Entry, selectors: list[Selector]
+    ) -> None:
+        erased = ErasedRecords(selectors, self._decoder, self._epoch_end)
+        for records in letters.pages(only_resent=False) if entry.letters else ():
+            letters.remove([each for each in records if erased.includes_letter(entry, each)])
 
     def _delete_rows(
         self,

@@ -13,10 +13,11 @@ from typing import Final
 
 import msgspec
 from psycopg import Connection
-from psycopg.sql import Literal
 
 from ottla.client.admin.external_copies import new_copy_id
-from ottla.loading import row_origins
+from ottla.loading import dead_letters, row_origins
+from ottla.loading.dead_letters import DeadLetters
+from ottla.loading.growth import literal
 from ottla.loading.shapes import UNDECLARED, Shape
 
 _CREATE: Final = """
@@ -25,32 +26,36 @@ CREATE TABLE ottla.loads (
   shape jsonb NOT NULL DEFAULT '{}', offsets jsonb NOT NULL DEFAULT '{}', problem text,
   followed_at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (loader, topic))"""
 
-_HAS_ERASURES: Final = """
+_IS_UPGRADED: Final = """
 SELECT FROM pg_attribute WHERE attrelid = 'ottla.loads'::regclass AND attname = 'table_id'"""
-_ADD_ERASURES: Final = f"""
+_UPGRADE: Final = f"""
 ALTER TABLE ottla.loads ADD table_id bigint NOT NULL DEFAULT random() * 2 ^ 53,
   ADD created_ms bigint NOT NULL DEFAULT 0, ADD untracked jsonb NOT NULL DEFAULT '{{}}',
-  ADD cluster_id text NOT NULL DEFAULT '', ADD erasures_applied integer NOT NULL DEFAULT 0;
+  ADD cluster_id text NOT NULL DEFAULT '', ADD erasures_applied integer NOT NULL DEFAULT 0,
+  ADD has_erasures boolean NOT NULL DEFAULT false, ADD is_copying boolean NOT NULL DEFAULT false,
+  ADD excess_failures integer NOT NULL DEFAULT 0, ADD is_resumed boolean NOT NULL DEFAULT false;
 UPDATE ottla.loads SET untracked = offsets;
 CREATE TABLE IF NOT EXISTS ottla.loaders (loader text PRIMARY KEY, copy_id text NOT NULL);
-{row_origins.CREATE}"""  # noqa: S608 -- constants
+{row_origins.CREATE};
+{dead_letters.CREATE}"""  # noqa: S608 -- constants
 """What a ledger of 0.8.0 lacks."""
 
 _EXISTS: Final = "(table_name IS NULL OR to_regclass(table_name) IS NOT NULL)"
+_LETTERS: Final = "FROM ottla.dead_letters AS d WHERE (d.loader, d.topic) = (l.loader, l.topic)"
 _ENTRIES: Final = f"""
-SELECT topic, json_build_object(
-  'topic_id', topic_id, 'table', table_name, 'shape', shape, 'offsets', offsets,
-  'table_id', table_id, 'created_ms', created_ms, 'untracked', untracked,
-  'cluster_id', cluster_id, 'erasures_applied', erasures_applied,
-  'problem', problem, 'unfollowed_ms', 1000 * extract(epoch FROM now() - followed_at))::text
-FROM ottla.loads WHERE loader = $1 AND {_EXISTS}"""  # noqa: S608 -- constants
+SELECT topic, (to_jsonb(l) || jsonb_build_object(
+  'table', table_name, 'unfollowed_ms', 1000 * extract(epoch FROM now() - followed_at),
+  'letters', (SELECT count(*) {_LETTERS}),
+  'has_resent_letters', EXISTS (SELECT {_LETTERS} AND is_resent)))::text
+FROM ottla.loads AS l WHERE loader = $1 AND {_EXISTS}"""  # noqa: S608 -- constants
 
-_STORE: Final = """
-INSERT INTO ottla.loads (loader, topic, topic_id, table_name, shape, offsets, untracked,
-  table_id, created_ms, cluster_id, erasures_applied)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT (loader, topic) DO UPDATE
-SET topic_id = $3, table_name = $4, shape = $5, offsets = $6, untracked = $7, table_id = $8,
-  created_ms = $9, cluster_id = $10, erasures_applied = $11, problem = NULL"""
+_STORED: Final = """topic_id, table_name, shape, offsets, untracked, table_id, created_ms,
+  cluster_id, erasures_applied, has_erasures, is_copying, excess_failures, is_resumed"""
+_STORE: Final = f"""
+INSERT INTO ottla.loads (loader, topic, {_STORED})
+SELECT $1, $2, {_STORED} FROM jsonb_populate_record(NULL::ottla.loads, $3)
+ON CONFLICT (loader, topic) DO UPDATE SET problem = NULL,
+  ({_STORED}) = (SELECT {_STORED} FROM jsonb_populate_record(NULL::ottla.loads, $3))"""  # noqa: S608 -- constants
 
 _FORGET_DROPPED: Final = f"""
 WITH RECURSIVE ids(id) AS (
@@ -85,6 +90,16 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str = ""
     erasures_applied: int = 0
     """How many of that cluster's erasures, oldest first, the table has applied."""
+    has_erasures: bool = False
+    """Whether any of them names the topic."""
+    is_copying: bool = False
+    """Whether the table lacks rows or values because it is being filled, or filled again."""
+    excess_failures: int = 0
+    """See :mod:`ottla.loading.failures`."""
+    is_resumed: bool = False
+    """Whether an operator has let it continue through the current run of failures."""
+    letters: int = 0
+    has_resent_letters: bool = False
 
 
 class Ledger:
@@ -99,8 +114,8 @@ class Ledger:
             create_schema(connection, "ottla")
             if connection.execute("SELECT WHERE to_regclass('ottla.loads') IS NULL").rowcount:
                 connection.execute(_CREATE)
-            if not connection.execute(_HAS_ERASURES).rowcount:
-                connection.execute(_ADD_ERASURES)
+            if not connection.execute(_IS_UPGRADED).rowcount:
+                connection.execute(_UPGRADE)
             ((self.copy_id,),) = connection.execute(
                 "INSERT INTO ottla.loaders VALUES ($1, $2) ON CONFLICT (loader) "
                 "DO UPDATE SET loader = $1 RETURNING copy_id",
@@ -121,10 +136,12 @@ class Ledger:
 
     def store(self, topic: str, entry: Entry) -> None:
         """Store an entry, and clear its problem."""
-        values = [self._loader, topic, entry.topic_id, entry.table]
-        values += map(_json, (entry.shape, entry.offsets, entry.untracked))
-        numbers = [entry.table_id, entry.created_ms, entry.cluster_id, entry.erasures_applied]
-        self._connection.execute(_STORE, [*values, *numbers])
+        fields = msgspec.to_builtins(entry) | {"table_name": entry.table}
+        self._connection.execute(_STORE, [self._loader, topic, _json(fields)])
+
+    def letters(self, topic: str) -> DeadLetters:
+        """Return the dead letters of a topic."""
+        return DeadLetters(self._connection, self._loader, topic)
 
     def store_progress(self, topic: str, cluster_id: str, erasures_applied: int) -> None:
         """Store only the count of erasures."""
@@ -146,8 +163,13 @@ class Ledger:
         )
 
     def forget_dropped_tables(self) -> None:
-        """Remove the origins of their rows, and the problems that have no table; both have keys."""
+        """Remove their origins, dead letters and problems, all of which can have records."""
         self._connection.execute(_FORGET_DROPPED, [self._loader])
+        self._connection.execute(
+            "DELETE FROM ottla.dead_letters WHERE loader = $1 AND topic NOT IN "  # noqa: S608 -- a constant
+            f"(SELECT topic FROM ottla.loads WHERE loader = $1 AND {_EXISTS})",
+            [self._loader],
+        )
         self._connection.execute(
             "UPDATE ottla.loads SET problem = NULL WHERE problem IS NOT NULL "
             "AND CASE WHEN loader = $1 THEN to_regclass(table_name) IS NULL END",
@@ -164,12 +186,12 @@ class Ledger:
         row = self._connection.execute(query, [table]).fetchone()
         return None if row is None else (row[0], row[1])
 
-    def note_problem(self, topic: str, problem: str) -> None:
-        """Store why a topic is stopped."""
+    def note_problem(self, topic: str, problem: str | None) -> None:
+        """Store why a topic is stopped, or that it no longer is."""
         self._connection.execute(
             "INSERT INTO ottla.loads (loader, topic, problem) VALUES ($1, $2, $3) "
             "ON CONFLICT (loader, topic) DO UPDATE SET problem = $3",
-            [self._loader, topic, problem],
+            [self._loader, topic, problem and dead_letters.storable(problem)],
         )
 
     def note_followed(self, topics: Collection[str]) -> None:
@@ -178,6 +200,13 @@ class Ledger:
             "UPDATE ottla.loads SET followed_at = now() WHERE loader = $1 AND topic = ANY($2) "
             "AND problem IS NULL AND followed_at < now() - interval '1 minute'",
             [self._loader, list(topics)],
+        )
+
+    def note_copied(self, topic: str) -> None:
+        """Note that a table is complete."""
+        self._connection.execute(
+            "UPDATE ottla.loads SET is_copying = false WHERE loader = $1 AND topic = $2",
+            [self._loader, topic],
         )
 
     def keep_problems_of(self, topics: Collection[str]) -> None:
@@ -199,7 +228,7 @@ class Ledger:
         return f"loader = {self._literal(self._loader)} AND topic = {self._literal(topic)}"
 
     def _literal(self, text: str) -> str:
-        return str(Literal(text).as_string(self._connection))
+        return literal(self._connection, text)
 
 
 def _json(value: object) -> str:

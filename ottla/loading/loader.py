@@ -17,6 +17,7 @@ from typing import Final
 import psycopg
 
 from ottla.connect.loaders import Target
+from ottla.loading import destination
 from ottla.loading.changes import reason_of
 from ottla.loading.cluster import Cluster, GrpcCluster
 from ottla.loading.decoding import Decoder
@@ -35,27 +36,6 @@ RETRY_S: Final = 5.0
 
 _RECONNECT_S: Final = 1.0
 _TRANSACTION_BYTES_MAX: Final = 32 * MIB
-
-_SESSION: Final = (
-    # A user's long query can block ALTER TABLE, and then the other tables would wait too.
-    "SET lock_timeout = '2s'",
-    # The offsets are lost with their rows, so a crash only repeats some work.
-    "SET synchronous_commit = off",
-    # The locks of a task whose machine has vanished must not block its successor.
-    "SET idle_in_transaction_session_timeout = '60s'",
-    "SET jit = off",
-)
-_CONNECTION: Final = {
-    "application_name": "ottla-loader",
-    "client_encoding": "UTF8",
-    "connect_timeout": 10,
-    "keepalives_idle": 10,
-    "keepalives_interval": 5,
-    "tcp_user_timeout": 30_000,
-    "autocommit": True,
-    "prepare_threshold": None,  # a plan for an empty table would be kept while the table grows
-    "cursor_factory": psycopg.RawCursor,
-}
 
 _log: Final = logging.getLogger(__name__)
 
@@ -115,8 +95,7 @@ class Loader:
         return reply
 
     def _connect(self) -> None:
-        self._connection = psycopg.connect(**self._target.connection, **_CONNECTION)
-        self._connection.execute("; ".join(_SESSION))
+        self._connection = destination.connect(self._target.connection)
         self._ledger = Ledger(self._connection, self._target.loader)
 
     def _assign(self, topics: dict[str, Topic], reply: Reply) -> None:
@@ -152,12 +131,16 @@ class Loader:
                         copy.write(part)
                     self._problems.pop(name, None)
                 reply.loaded += _positions(copy)
+        for name, copy in list(self._followed.items()):
+            with self._stopping(name):
+                copy.end_copying()
         if self._clock() >= self._check_at_s:
-            self._check()
+            with suppress(psycopg.errors.LockNotAvailable), self._connection.transaction():
+                self._check()
         for name in sorted(self._topics.keys() - self._followed.keys()):
-            is_free = self._erasures.allows_loading(name) and name not in self._unerased
-            if is_free and self._clock() >= self._retry_at_s.get(name, 0):
+            if name not in self._unerased and self._clock() >= self._retry_at_s.get(name, 0):
                 with self._stopping(name):
+                    self._erasures.check_known(name)
                     self._follow(name, reply)
 
     def _erase(self) -> None:
@@ -183,6 +166,7 @@ class Loader:
             ledger=self._ledger,
             decoder=self._decoder,
             erasures=self._erasures,
+            clock=self._clock,
         )
         copy.start()
         self._followed[name] = copy
@@ -190,14 +174,16 @@ class Loader:
         reply.loaded += _positions(copy)
 
     def _check(self) -> None:
-        """Notice dropped tables and edited offsets, also in topics that have no new records."""
+        """Notice dropped tables, edited offsets and resent letters, also without new records."""
         self._check_at_s = self._clock() + RETRY_S
         entries = self._ledger.entries()
         for name, copy in list(self._followed.items()):
             entry = entries.get(name, Entry())
             is_same = (entry.topic_id, entry.offsets) == (copy.topic.id, copy.offsets)
-            if not is_same or copy.may_miss_deletions(entry):
+            if not is_same or entry.has_resent_letters or copy.may_miss_deletions(entry):
                 del self._followed[name]
+            elif entry.problem is not None and copy.is_idle:  # It had no record to fail again.
+                self._ledger.note_problem(name, None)
         self._ledger.note_followed(self._followed)
         if self._topics:
             self._ledger.keep_problems_of(self._topics)
@@ -223,8 +209,8 @@ class Loader:
     def _stop(self, name: str, problem: str) -> None:
         self._followed.pop(name, None)
         self._retry_at_s[name] = self._clock() + RETRY_S
-        problem = problem.replace("\0", "\\0")
-        self._ledger.note_problem(name, problem)
+        with suppress(psycopg.errors.LockNotAvailable), self._connection.transaction():
+            self._ledger.note_problem(name, problem)
         if self._problems.get(name) != problem:
             self._problems[name] = problem
             # The problem may quote a record, and an erasure does not reach the log.

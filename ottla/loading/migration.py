@@ -5,49 +5,67 @@ value that cannot be converted may become null meanwhile. Any other table only g
 come once, so no column is dropped, and types only widen. Columns that a user has added remain.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 
 import psycopg
 from psycopg import Connection
 
-from ottla.loading.column_types import is_wider
-from ottla.loading.growth import checked_name, checked_type
+from ottla.loading.column_types import common_number, is_wider
+from ottla.loading.growth import NewColumn, add_column, checked_type, widen
+from ottla.loading.names import column_name, quoted
 from ottla.loading.shapes import Shape
-from ottla.loading.table import Table, quoted, read_table
+from ottla.loading.table import Table, read_table
 
 
 def create_table(
-    connection: Connection, name: str, types: Mapping[str, str], key: Sequence[str]
+    connection: Connection, name: str, columns: Sequence[NewColumn], key: Sequence[str]
 ) -> None:
     """Create a table with these columns and this primary key."""
-    columns = [f"{checked_name(n)} {checked_type(connection, each)}" for n, each in types.items()]
-    connection.execute(f"CREATE TABLE {name} ({', '.join(columns)}, {_primary_key(key)})")
+    connection.execute(f"CREATE TABLE {name} ()")
+    for each in columns:
+        add_column(connection, name, each)
+    connection.execute(f"ALTER TABLE {name} ADD {_primary_key(key)}")
 
 
-def follow(connection: Connection, table: Table, old: Shape, new: Shape) -> Shape:
+def declared_columns(shape: Shape, reserved: Container[str]) -> list[NewColumn]:
+    """Return the columns of a shape. ``reserved`` are the names of the loader's own."""
+    is_chosen = not shape.is_captured
+    return [NewColumn(column_name(n, reserved), n, it, is_chosen) for n, it in shape.types.items()]
+
+
+def follow(
+    connection: Connection, table: Table, old: Shape, new: Shape, reserved: Container[str]
+) -> Shape:
     """Alter a table that has followed ``old`` for records of ``new``; return the newer shape."""
     if new.is_captured and new.version > old.version:
         _match(connection, table, old, new)
         return new
     if new.is_captured and new.version < old.version:
         return old
-    types, newest = new.types, old
+    newest = new if new.is_captured else old
+    columns = declared_columns(new, reserved)
     if new.version > old.version and not old.is_captured:
-        free = {a: b for a, b in new.renames_from(old).items() if b not in table.columns}
+        pairs = new.renames_from(old).items()
+        names = {column_name(a, reserved): column_name(b, reserved) for a, b in pairs}
+        free = {before: after for before, after in names.items() if after not in table.columns}
         _rename(connection, table, free)
         table, newest = (read_table(connection, table.name) if free else table), new
     elif new.version < old.version:
         names = old.renames_from(new)
-        types = {names.get(name, name): kind for name, kind in types.items()}
-    for name, kind in types.items():
-        if name not in table.columns:
-            _add(connection, table, name, kind)
-        elif is_wider(kind, table.columns[name].type):
-            kind = checked_type(connection, kind)  # noqa: PLW2901 -- the same type
-            connection.execute(f"ALTER TABLE {table.name} ALTER {quoted(name)} TYPE {kind}")
+        columns = [
+            each._replace(name=column_name(names.get(each.field, each.field), reserved))
+            for each in columns
+        ]
+    for each in columns:
+        if (column := table.columns.get(each.name)) is None:
+            add_column(connection, table.name, each)
+        elif is_wider(each.type, column.type):
+            widen(connection, table, column, each.type)
+        elif not column.is_of_user:
+            kind = common_number(column.type, each.type)
+            if kind is not None and kind != column.type:
+                widen(connection, table, column, kind)
     return newest
 
 
@@ -74,7 +92,7 @@ def _match(connection: Connection, table: Table, old: Shape, new: Shape) -> None
     before = {names[name]: kind for name, kind in old.types.items() if name in names}
     for name, kind in new.types.items():
         if name not in present:
-            _add(connection, table, name, kind)
+            add_column(connection, table.name, NewColumn(name, name, kind, is_chosen=False))
         elif before.get(name, kind) != kind:
             _convert(connection, table, name, kind)
     if has_new_keys:
@@ -95,14 +113,7 @@ def _rename(connection: Connection, table: Table, names: Mapping[str, str]) -> N
     for number, (old, _) in enumerate(pairs):
         connection.execute(f'ALTER TABLE {table.name} RENAME {quoted(old)} TO "ottla {number}"')
     for number, (_, new) in enumerate(pairs):
-        connection.execute(
-            f'ALTER TABLE {table.name} RENAME "ottla {number}" TO {checked_name(new)}'
-        )
-
-
-def _add(connection: Connection, table: Table, name: str, kind: str) -> None:
-    column = f"{checked_name(name)} {checked_type(connection, kind)}"
-    connection.execute(f"ALTER TABLE {table.name} ADD {column}")
+        connection.execute(f'ALTER TABLE {table.name} RENAME "ottla {number}" TO {quoted(new)}')
 
 
 def _convert(connection: Connection, table: Table, name: str, kind: str) -> None:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
+from ottla.erasing.fields import identity_of
 from ottla.loading.column_types import INTEGER_BITS, type_of_value
+from ottla.loading.growth import NewColumn
 from ottla.loading.messages import Record
+from ottla.loading.names import column_name
 from ottla.loading.shapes import Shape
 from ottla.loading.table import Table
 from ottla.model.wording import iso_text_of
@@ -31,21 +34,47 @@ _FORMS: Final = {
 }
 
 
-def key_types(columns: Sequence[str], key: object, value: Mapping[str, Any]) -> dict[str, str]:
-    """Return the types of a new primary key, by the first row."""
-    fields = {**(key if isinstance(key, Mapping) else {KEY: ""}), **value}
-    if missing := [name for name in columns if fields.get(name) is None]:
-        raise ValueError(f"it has no field {missing[0]!r} for the primary key")
-    return {name: type_of_value(fields[name]) for name in columns}
+def key_columns(names: Sequence[str], key: object, value: Mapping[str, Any]) -> list[NewColumn]:
+    """Return the columns of a new primary key, with the types of these fields in the first row."""
+    fields = {**(key if isinstance(key, Mapping) else {}), **value}
+    if missing := [name for name in names if fields.get(name) is None]:
+        raise ValueError(f"its value has no field {missing[0]!r} for the primary key")
+    return [NewColumn(column_name(n), n, type_of_value(fields[n])) for n in names]
+
+
+def own_columns(names: Iterable[str]) -> list[NewColumn]:
+    """Return some of :data:`EVENT_COLUMNS`."""
+    return [NewColumn(name, name, EVENT_COLUMNS[name], is_chosen=False) for name in names]
+
+
+def reserved_in(primary_key: Sequence[str], *, has_chosen_key: bool) -> Sequence[str]:
+    """Return the columns of a table that the loader fills, so that no field may."""
+    if has_chosen_key:
+        return ()
+    if tuple(primary_key) == EVENT_KEY:
+        return tuple(EVENT_COLUMNS)
+    return (KEY,) if list(primary_key) == [KEY] else ()
+
+
+def row_key(names: Sequence[str], key: object, value: Mapping[str, Any] | None) -> bytes | None:
+    """Return what is equal for the records of one row, also if one of them cannot be loaded."""
+    for fields in (value, key):
+        if isinstance(fields, Mapping) and names:
+            found = {
+                n: each for field, each in fields.items() if (n := column_name(field)) in names
+            }
+            if len(found) == len(names):
+                return identity_of(found)
+    return None if key is None else identity_of(key)
 
 
 def fields_of_key(table: Table, key: object) -> dict[str, Any]:
-    """Return the columns of the primary key that a record's key has."""
+    """Return the fields for the primary key that a record's key has."""
     columns = table.primary_key
     if columns == [KEY] and key is not None:
         return {KEY: _as_text(key)}
     if isinstance(key, Mapping):
-        return {name: key[name] for name in columns if name in key}
+        return {f: it for f, it in key.items() if f in columns or column_name(f) in columns}
     return {columns[0]: key} if key is not None and len(columns) == 1 else {}
 
 
@@ -87,4 +116,6 @@ def _has_form(kind: str, value: object) -> bool:
 
 
 def _as_text(key: object) -> str:
-    return key if isinstance(key, str) else json.dumps(key, sort_keys=True, ensure_ascii=False)
+    if isinstance(key, str):
+        return key
+    return json.dumps(key, sort_keys=True, ensure_ascii=False, default=float)

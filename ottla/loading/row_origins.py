@@ -7,7 +7,6 @@ they are stored here, in the transaction of the rows.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 
 from psycopg import Connection
@@ -15,20 +14,20 @@ from psycopg import Connection
 from ottla.loading.changes import Changes
 from ottla.loading.column_types import INTEGER_BITS
 from ottla.loading.messages import Record
+from ottla.loading.names import quoted
 from ottla.loading.row_keys import EVENT_COLUMNS, EVENT_KEY
-from ottla.loading.table import Column, Table, as_json, quoted
-from ottla.model.replacing import replace
+from ottla.loading.table import Table, as_json
 
 CREATE: Final = """
 CREATE TABLE IF NOT EXISTS ottla.origins (
   table_id bigint, row_id bigint, record_offset bigint, timestamp_ms bigint, partition integer,
   key bytea, PRIMARY KEY (table_id, row_id))"""
 
-_ORIGIN: Final = Column("(origin)", "text", "", False, False, False, False)  # noqa: FBT003
+_ORIGIN: Final = "(origin)"
 """How a statement gets a record's partition, offset, timestamp and key. One text is quickest."""
 
 _PARTS: Final = ", ".join(
-    template.format(f"split_part(given.{quoted(_ORIGIN.name)}, ' ', {number})")
+    template.format(f"split_part(given.{quoted(_ORIGIN)}, ' ', {number})")
     for number, template in enumerate(
         ("{}::integer", "{}::bigint", "nullif({}, '')::bigint", "decode(nullif({}, '-'), 'hex')"), 1
     )
@@ -53,10 +52,8 @@ def row_id(table: Table, alias: str) -> str:
     return f"jsonb_hash_extended(jsonb_build_array({', '.join(values)}), 0)"
 
 
-def store(
-    connection: Connection, table_id: int, changes: Changes, records: Mapping[str, Record]
-) -> None:
-    """Follow some changes. ``records`` has the last record of each of their rows."""
+def store(connection: Connection, table_id: int, changes: Changes[Record]) -> None:
+    """Follow some changes."""
     table, names = changes.table, changes.table.primary_key
     if has_own_origins(table):
         return
@@ -68,13 +65,12 @@ def store(
             [as_json(changes.deleted.values()), table_id],
         )
     if changes.written:
-        wider = replace(table, columns={**table.columns, _ORIGIN.name: _ORIGIN})
         rows = (
-            {name: row.get(name) for name in names} | {_ORIGIN.name: _text(records[each])}
+            {name: row[name] for name in names} | {_ORIGIN: _text(changes.sources[each])}
             for each, row in changes.written.items()
         )
         connection.execute(
-            f"WITH {wider.given([*names, _ORIGIN.name])} INSERT INTO ottla.origins "  # noqa: S608
+            f"WITH {table.given(names, _ORIGIN)} INSERT INTO ottla.origins "  # noqa: S608
             "(table_id, row_id, partition, record_offset, timestamp_ms, key) "
             f"SELECT $2, {identified}, {_PARTS} FROM given ON CONFLICT (table_id, row_id) "
             "DO UPDATE SET partition = excluded.partition, record_offset = excluded.record_offset, "
@@ -94,5 +90,14 @@ def forget_deleted_rows(connection: Connection, table_id: int, table: Table) -> 
     connection.execute(
         "DELETE FROM ottla.origins AS o WHERE table_id = $1 AND NOT EXISTS "  # noqa: S608
         f"(SELECT FROM {table.name} AS t WHERE {row_id(table, 't')} = o.row_id)",
+        [table_id],
+    )
+
+
+def delete_loaded_rows(connection: Connection, table_id: int, table: Table) -> None:
+    """Delete the rows that a loader has written, but no others that the table has."""
+    connection.execute(
+        f"DELETE FROM {table.name} AS t USING ottla.origins AS o "  # noqa: S608 -- names are quoted
+        f"WHERE o.table_id = $1 AND o.row_id = {row_id(table, 't')}",
         [table_id],
     )

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from referencing.exceptions import Unresolvable
 
+from ottla.loading.column_types import LOCAL, ZONED
 from ottla.loading.shapes import Field, Shape
 from ottla.record.tabular import RAW_VALUE
 from ottla.schemas import parsing
@@ -29,13 +30,11 @@ from ottla.schemas.codec.shapes import unchanged
 from ottla.schemas.json_schema import JsonSchema
 from ottla.schemas.model import ResolvedSchema, SchemaType
 
-_ZONED: Final = "timestamp with time zone"
-_LOCAL: Final = "timestamp without time zone"
 _BY_NAME: Final = {
     **dict.fromkeys(("int", "int32", "sint32", "sfixed32"), "integer"),
     **dict.fromkeys(("uint64", "fixed64", "google.protobuf.UInt64Value"), "numeric"),
-    **dict.fromkeys(("timestamp-millis", "timestamp-micros", "google.protobuf.Timestamp"), _ZONED),
-    **dict.fromkeys(("local-timestamp-millis", "local-timestamp-micros"), _LOCAL),
+    **dict.fromkeys(("timestamp-millis", "timestamp-micros", "google.protobuf.Timestamp"), ZONED),
+    **dict.fromkeys(("local-timestamp-millis", "local-timestamp-micros"), LOCAL),
     "float": "real",
     "uuid": "uuid",
 }
@@ -51,7 +50,7 @@ _BY_CLASS: Final[Mapping[type, str]] = {
     timedelta: "interval",
 }
 _OF_JSON: Final = {"boolean": "boolean", "integer": "bigint", "number": "numeric", "string": "text"}
-_OF_FORMATS: Final = {"date-time": _ZONED, "date": "date", "uuid": "uuid", "decimal": "numeric"}
+_OF_FORMATS: Final = {"date-time": ZONED, "date": "date", "uuid": "uuid", "decimal": "numeric"}
 _JSON_DEPTH_MAX: Final = 6
 """References and alternatives that are followed from one place; a schema may refer to itself."""
 

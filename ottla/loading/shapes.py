@@ -42,6 +42,10 @@ class Shape(msgspec.Struct, frozen=True, kw_only=True):
     """The primary key of a captured table."""
     is_superseded: bool = False
     """Whether the row is from the middle of a migration, and will be written again."""
+    masked: tuple[str, ...] = ()
+    """The columns of a captured table that have other values than their source."""
+    json_texts: tuple[str, ...] = ()
+    """The fields of an ordinary record whose strings contain JSON."""
 
     @property
     def is_captured(self) -> bool:
@@ -79,6 +83,7 @@ def shape_of_table(table: CapturedTable) -> Shape:
         schema=table.schema,
         name=table.table,
         key=table.key,
+        masked=table.masked,
     )
 
 
@@ -101,7 +106,12 @@ def _captured(content: bytes) -> Shape:
 @lru_cache(maxsize=_HEADERS_CACHED)
 def _declared(content: bytes) -> Shape:
     declaration = declared_types(content)
-    fields = list(declaration.fields.items() if declaration else ())
-    if declaration and declaration.is_partial:  # a string shows its type, and widens no column
+    if declaration is None:
+        return UNDECLARED
+    fields = list(declaration.fields.items())
+    if declaration.is_partial:  # a string shows its type, and widens no column
         fields = [each for each in fields if each[1] not in ("text", ["text"])]
-    return Shape(columns=tuple(Field(0, name, type_of_declared(each)) for name, each in fields))
+    return Shape(
+        columns=tuple(Field(0, name, type_of_declared(each)) for name, each in fields),
+        json_texts=tuple(name for name, each in fields if each in ("json", ["json"])),
+    )

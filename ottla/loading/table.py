@@ -1,49 +1,46 @@
-"""A table that is written to: its columns, the values they take, and the statements for it.
+"""A table that is written to: its columns, and the statements for it.
 
 Rows travel as one JSON document per statement, and PostgreSQL converts the fields to the columns'
-types. Only ``json``, ``jsonb`` and ``bytea`` need help: records hold them as text and as base64.
+types. The values of ``json`` and ``jsonb`` are text in that document.
 """
 
-from __future__ import annotations
-
-import base64
-import json
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from types import NoneType
 from typing import TYPE_CHECKING, Any, Final
 
-from ottla.loading.digits import exact_json
+from ottla.loading.column_types import JSON_TYPES
+from ottla.loading.exact_values import json_text
+from ottla.loading.names import quoted
 
 if TYPE_CHECKING:
     from psycopg import Connection
 
 Row = dict[str, Any]
 
+CHOSEN: Final = "Ottla chose the type {}."
+"""How the comment of a column begins whose type comes from its records."""
+
 _COLUMNS: Final = """
-WITH RECURSIVE types(number, type, is_array) AS (
-  SELECT attnum, atttypid, false FROM pg_attribute WHERE attrelid = $1::regclass
+WITH RECURSIVE types(number, depth, type, modifier, is_array) AS (
+  SELECT attnum, 0, atttypid, atttypmod, false FROM pg_attribute
+  WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped
   UNION ALL
-  SELECT number, CASE typtype WHEN 'd' THEN typbasetype ELSE typelem END, is_array OR typtype <> 'd'
+  SELECT number, depth + 1, CASE typtype WHEN 'd' THEN typbasetype ELSE typelem END,
+    CASE typtype WHEN 'd' THEN typtypmod ELSE modifier END, is_array OR typtype <> 'd'
   FROM types JOIN pg_type ON oid = type WHERE typtype = 'd' OR typcategory = 'A'
 )
-SELECT attname::text, format_type(atttypid, atttypmod), coalesce(typname::text, ''),
-  coalesce(is_array, false),
-  EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'p'
-          AND attnum = ANY(conkey)),
-  coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '', attidentity = 'a',
-  atthasdef OR attidentity <> ''
-FROM pg_attribute a LEFT JOIN (types JOIN pg_type ON oid = type)
-  ON number = attnum AND type IN ('json'::regtype, 'jsonb'::regtype, 'bytea'::regtype)
-WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum"""
-
-_UNAVAILABLE: Final = "__debezium_unavailable_value"
-"""What Debezium writes for a large value that an update left unchanged, if it cannot read it."""
-
-_SENT_AS_IS: Final = frozenset({str, int, bool, NoneType})
-"""Most values; skipping their conversion saves much of the time per row."""
+SELECT DISTINCT ON (attnum) json_build_object(
+  'name', attname, 'type', format_type(atttypid, atttypmod), 'base', format_type(type, modifier),
+  'is_array', is_array,
+  'is_key', EXISTS (SELECT FROM pg_constraint WHERE conrelid = attrelid AND contype = 'p'
+                    AND attnum = ANY(conkey)),
+  'is_generated', coalesce(to_jsonb(a) ->> 'attgenerated', '') <> '',
+  'is_identity', attidentity = 'a', 'has_default', atthasdef OR attidentity <> '',
+  'has_own_collation', attcollation NOT IN (0, 100),
+  'comment', coalesce(col_description(attrelid, attnum), ''))
+FROM pg_attribute a JOIN types ON number = attnum
+WHERE attrelid = $1::regclass ORDER BY attnum, depth DESC"""
 
 
 class NoTableError(Exception):
@@ -54,56 +51,31 @@ class NoPrimaryKeyError(Exception):
     """Nothing says which row of the table a record is about."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Column:
     """A column as the catalog describes it."""
 
     name: str
     type: str
     base: str
-    """``json``, ``jsonb`` or ``bytea`` if that is its type, or that of its domain or elements."""
-    is_array: bool
-    is_key: bool
-    is_generated: bool
-    is_identity: bool
+    """Its type without domains, or that of its elements."""
+    is_array: bool = False
+    is_key: bool = False
+    is_generated: bool = False
+    is_identity: bool = False
     has_default: bool = False
+    has_own_collation: bool = False
+    comment: str = ""
 
     @property
     def is_json(self) -> bool:
         """Whether its values are sent as JSON text."""
-        return self.base in {"json", "jsonb"}
+        return self.base in JSON_TYPES
 
-    def unrounded(self, value: object, text: str | None) -> object:
-        """Return a field with the digits of its JSON text, if there is one."""
-        if text is None:
-            return value
-        if not self.is_array:
-            return value if isinstance(value, dict) and not self.is_json else text
-        return value if "{" in text else json.loads(text, parse_float=str)
-
-    def converted(self, value: object) -> object:
-        """Return a field as PostgreSQL must get it; :exc:`ValueError` if there is no such form."""
-        if value is None or (self.is_array and isinstance(value, str)):
-            return value  # the text of an array
-        return self._element(value)
-
-    def _element(self, value: object) -> object:
-        if value is None:
-            return None
-        if isinstance(value, list | tuple) and (self.is_array or not self.is_json):
-            return [self._element(each) for each in value]
-        if self.is_json:
-            return value if isinstance(value, str) and _is_json(value) else _dumps(value)
-        if isinstance(value, str) and self.base == "bytea" and not value.startswith("\\x"):
-            try:
-                value = base64.b64decode(value, validate=True)
-            except ValueError as error:
-                raise ValueError(f"its field {self.name!r} is not base64") from error
-        if isinstance(value, bytes | bytearray | memoryview):
-            return f"\\x{value.hex()}"
-        if isinstance(value, float) and not math.isfinite(value):
-            return json.dumps(value)
-        return value
+    @property
+    def is_of_user(self) -> bool:
+        """Whether a user has chosen the type that it has now, here or in a captured table."""
+        return not self.comment.startswith(CHOSEN.format(self.type))
 
 
 @dataclass(frozen=True)
@@ -113,72 +85,53 @@ class Table:
     name: str
     """Quoted where SQL needs it."""
     columns: Mapping[str, Column]
-    omitted_as_null: bool = False
 
     @cached_property
     def primary_key(self) -> list[str]:
         """The names of its columns."""
         return [name for name, column in self.columns.items() if column.is_key]
 
-    @cached_property
-    def without_default(self) -> list[str]:
-        """The names of the columns that PostgreSQL does not fill."""
-        return [name for name, column in self.columns.items() if not column.has_default]
-
-    def row_of(self, fields: Mapping[str, object]) -> Row:
-        """Return the row for a record's fields; :exc:`ValueError` if one is not a column."""
-        row = {}
-        for name, value in fields.items():
-            column = self.columns.get(name)
-            if column is None:
-                if value is not None:  # a null does not show which type to add
-                    raise ValueError(f"table {self.name} has no column {name!r}")
-            elif (column.is_key or not column.is_generated) and value != _UNAVAILABLE:
-                if column.base or type(value) not in _SENT_AS_IS:
-                    row[name] = column.converted(column.unrounded(value, exact_json(fields, name)))
-                else:
-                    row[name] = value
-        return row
-
-    def nulls_for(self, fields: Mapping[str, object]) -> Row:
-        """Return nulls for the columns that a record omits, unless PostgreSQL generates them."""
-        return {
-            name: None
-            for name, column in self.columns.items()
-            if name not in fields and not (column.is_generated or column.is_identity)
-        }
-
     def deletion(self) -> str:
         """Return the statement that deletes the rows with these keys."""
         given = self.given(self.primary_key)
         return f"WITH {given} DELETE FROM {self.name} AS t USING given WHERE {self._same_key()}"  # noqa: S608 -- names are quoted
 
-    def writes(self, names: Sequence[str]) -> list[str]:
-        """Return the statements that update the rows that exist, and insert the others.
+    def writes(self, names: Sequence[str], *, apart: bool) -> list[str]:
+        """Return the statements that update the rows that exist, and then insert the others.
 
-        ``ON CONFLICT`` would check ``NOT NULL`` for the columns that a change leaves out.
+        One statement reads the rows only once. ``ON CONFLICT`` would check ``NOT NULL`` for the
+        columns that a change leaves out.
         """
         given, same_key = self.given(names), self._same_key()
         columns = [self.columns[name] for name in names if not self.columns[name].is_generated]
         changed = [quoted(each.name) for each in columns if not (each.is_key or each.is_identity)]
         changes = ", ".join(f"{name} = given.{name}" for name in changed)
         listed = ", ".join(quoted(each.name) for each in columns)
-        update = f"WITH {given} UPDATE {self.name} AS t SET {changes} FROM given WHERE {same_key}"  # noqa: S608
+        update = f"UPDATE {self.name} AS t SET {changes} FROM given WHERE {same_key}"  # noqa: S608
         insert = (
-            f"WITH {given} INSERT INTO {self.name} ({listed}) OVERRIDING SYSTEM VALUE "  # noqa: S608
+            f"INSERT INTO {self.name} ({listed}) OVERRIDING SYSTEM VALUE "  # noqa: S608
             f"SELECT {listed} FROM given "
             f"WHERE NOT EXISTS (SELECT FROM {self.name} AS t WHERE {same_key})"
         )
-        return [update, insert] if changed else [insert]
+        if changed and not apart:
+            after_update = "(SELECT count(*) FROM updated) >= 0"  # which may free a unique value
+            return [f"WITH {given}, updated AS ({update} RETURNING 1) {insert} AND {after_update}"]
+        return [f"WITH {given} {each}" for each in ([update, insert] if changed else [insert])]
 
-    def given(self, names: Sequence[str]) -> str:
-        """Return the query ``given``, which has these columns of the parameter's rows."""
+    def given(self, names: Sequence[str], extra: str = "") -> str:
+        """Return the query ``given``, which has these columns of the parameter's rows.
+
+        ``extra`` is the name of a further field, which is text.
+        """
         selected, declared = [], []
         for column in map(self.columns.__getitem__, names):
             name = quoted(column.name)
             as_text = "text[]" if column.is_array else "text"
             selected.append(f"{name}::{column.type} AS {name}" if column.is_json else name)
             declared.append(f"{name} {as_text if column.is_json else column.type}")
+        if extra:
+            selected.append(quoted(extra))
+            declared.append(f"{quoted(extra)} text")
         return (
             f"given AS (SELECT {', '.join(selected)} "  # noqa: S608
             f"FROM json_to_recordset($1::json) AS fields({', '.join(declared)}))"
@@ -199,7 +152,7 @@ def read_table(connection: Connection, name: str) -> Table:
     if found is None:
         raise NoTableError(f"no such table: {name}; create it before the application starts")
     rows = connection.execute(_COLUMNS, [found]).fetchall()
-    table = Table(found, {row[0]: Column(*row) for row in rows})
+    table = Table(found, {fields["name"]: Column(**fields) for (fields,) in rows})
     if not table.primary_key:
         raise NoPrimaryKeyError(
             f"table {name} has no primary key, so a record that is delivered twice would create "
@@ -210,24 +163,4 @@ def read_table(connection: Connection, name: str) -> Table:
 
 def as_json(rows: Iterable[object]) -> str:
     """Return the parameter of a statement."""
-    return _dumps(list(rows))
-
-
-def _dumps(value: object) -> str:
-    return json.dumps(value, default=str, allow_nan=False)
-
-
-def _is_json(text: str) -> bool:
-    def reject(constant: str) -> None:
-        raise ValueError(constant)
-
-    try:
-        json.loads(text, parse_int=str, parse_constant=reject)
-    except ValueError:
-        return False
-    return True
-
-
-def quoted(name: str) -> str:
-    """Return a name for a statement."""
-    return '"' + name.replace('"', '""') + '"'
+    return json_text(list(rows))

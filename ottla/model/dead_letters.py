@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 TOPIC_PREFIX: Final = "dlq."
@@ -34,6 +34,15 @@ SOURCE_LOG: Final = HEADER_PREFIX + "source.log"
 Whichever record gets the offset later has another topic id or a later leader epoch."""
 ORIGIN: Final = HEADER_PREFIX + "origin"
 """Not in KIP-1191, and not text. Without a copy, it lets an erasure find a worker's error."""
+
+RESENT_FOR: Final = "ottla.resent.for"
+"""``TOPIC/GROUP``, in a record that is sent again because of a consumer group's letter."""
+
+
+def is_resent_for_other(headers: Mapping[str, bytes | None], topic: str, group: str) -> bool:
+    """Return whether a record repeats one that a group has had, for the sake of another."""
+    resent_to, _, target = (headers.get(RESENT_FOR) or b"").partition(b"/")
+    return resent_to == topic.encode() and target != group.encode()
 
 
 def own_headers(headers: Iterable[tuple[str, bytes | None]]) -> list[tuple[str, bytes | None]]:

@@ -29,11 +29,13 @@ from quixstreams.models import (
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.config.sources import default_data_directory
+from ottla.loading.failures import EXCESS_MAX
 from ottla.model.errors import OttlaError
 from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.schemas.codec.json_values import write_json
 from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
+from ottla.streams.dead_letters import DeadLetters
 from ottla.streams.erasing import Erasing
 from ottla.streams.frame import Frame, Window
 from ottla.streams.instance import take_instance
@@ -90,13 +92,16 @@ class Application(QuixApplication):
         consumer_extra_config: dict[str, Any] | None = None,
         producer_extra_config: dict[str, Any] | None = None,
         schema_registry: str | SchemaRegistry | None = None,
+        excess_failures_max: float = EXCESS_MAX,
         **settings: Any,
     ) -> None:
         """Take the arguments of Quix Streams' ``Application``.
 
         ``consumer_group`` names the application, its state and its internal topics. ``profile``
         says how to reach the brokers, and as whom; an address outranks its own.
-        ``schema_registry`` is another registry than the cluster's.
+        ``schema_registry`` is another registry than the cluster's. The application exits instead of
+        writing dead letters if, in a run of records, ``excess_failures_max`` more have failed than
+        have succeeded.
         """
         chosen = load_profile(profile) if broker_address is None else None
         if not isinstance(broker_address, ConnectionConfig):
@@ -122,6 +127,8 @@ class Application(QuixApplication):
         self._checkpointer: Checkpointer | None = None
         self._local_state = LocalState(self)
         self._erasing = Erasing(self, self._instance.directory, chosen, self._local_state)
+        has_handler = settings.get("on_consumer_error") is not None
+        self._letters = DeadLetters(self, excess_failures_max, takes_undecodable=not has_handler)
         self._topology = Topology(self, SchemaDeserializer(self._schemas), self._replay)
         if "partitioner" not in (producer_extra_config or {}):
             self._topology.contracts = self._schemas.contracts
@@ -201,6 +208,7 @@ class Application(QuixApplication):
         for sink in (sinks := self._sink_manager.sinks):
             if isinstance(sink, RetryingSink):
                 sink.set_neighbours(sinks)
+                sink.set_dead_letters(self._letters)
         if self._state_manager.stores and self._checkpointer is None:
             self._checkpointer = Checkpointer(self, self._instance.directory, self._replay)
             self._replay.attach(self)
@@ -209,7 +217,12 @@ class Application(QuixApplication):
             )
         self._topic_manager.tighten_internal_topics()
         try:
-            with self._topology.running(), purging(self), self._erasing.running():
+            with (
+                self._topology.running(),
+                purging(self),
+                self._erasing.running(),
+                self._letters.running(),
+            ):
                 results: list[dict[str, Any]] = super().run(*arguments, **settings)
         except PartitionAssignmentError as error:
             if isinstance(error.__cause__, OttlaError):  # which has the reason and the remedy

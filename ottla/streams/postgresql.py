@@ -15,32 +15,36 @@ If a foreign key rejects a sink's records, they are written in one transaction w
 application's other sinks hold for the same database. If the table, its primary key or a privilege
 is missing, the application exits. Generated columns are not written.
 
-For ``json`` and ``jsonb``, a string with valid JSON is stored as that JSON. For ``bytea``, a string
-is base64 unless it has PostgreSQL's prefix for hex. A JSON number is a float in the application,
-but is written with all its digits unless the application changes it or makes a new dictionary.
+A value that its column would change is refused (:mod:`ottla.loading.exact_values`); only a float
+may be rounded. For your own columns of ``json`` and ``jsonb``, a string with valid JSON is stored
+as that JSON. For ``bytea``, a string is base64 unless it has PostgreSQL's prefix for hex. A JSON
+number is a float in the application, but is written with all its digits unless the application
+changes it or makes a new dictionary.
 
-PostgreSQL itself turns JSON into its types. The sink needs the extra ``postgresql``.
+The sink needs the extra ``postgresql``.
 """
-
-from __future__ import annotations
 
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from quixstreams.sinks import SinkBackpressureError
 
 from ottla.loading.changes import (
+    Change,
     Changes,
     RowRejectedError,
     apply_in_order,
+    check_key,
     reason_of,
     rejecting_rows,
 )
+from ottla.loading.digits import unrounded
 from ottla.loading.growth import grow
-from ottla.loading.shapes import shape_in
+from ottla.loading.names import column_name
+from ottla.loading.rows import Rows, Sender
+from ottla.loading.shapes import Shape, shape_in
 from ottla.loading.table import NoPrimaryKeyError, NoTableError, Table, read_table
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
 from ottla.streams.retrying_sink import (
@@ -131,24 +135,77 @@ class PostgreSQLSink(RetryingSink):
         """Write records; if they are rejected, alter the table for them and try again."""
         import psycopg  # noqa: PLC0415 -- an extra
 
-        table = self._read_table(connection)  # each time: it may have been altered
-        rejection = _write(connection, [(table, records)], apply_in_order)
+        table = read_table(connection, self._table)  # each time: it may have been altered
+        rejection = self._write([(self, table, records)], apply_in_order)
         if rejection is None or rejection.is_by_foreign_key:
             return rejection
         try:
             declared: dict[str, str] = {}
             for record in records:
                 declared |= shape_in(dict(record.headers or ())).types
-            if not grow(connection, table, (each.value for each in records), declared):
-                return rejection
+            with connection.transaction():
+                if not grow(connection, table, (each.value for each in records), declared):
+                    return rejection
         except (ValueError, psycopg.Error) as error:
             if connection.closed:
                 raise
             return RowRejectedError(f"{rejection}, and cannot be altered: {reason_of(error)}")
-        return _write(connection, [(self._read_table(connection), records)], apply_in_order)
+        return self._write([(self, read_table(connection, self._table), records)], apply_in_order)
 
-    def _read_table(self, connection: Connection) -> Table:
-        return replace(read_table(connection, self._table), omitted_as_null=self._omitted_as_null)
+    def _write(
+        self,
+        parts: Sequence[tuple[PostgreSQLSink, Table, Sequence[Record]]],
+        apply: Callable[[Connection, Sequence[Changes[Record]]], None],
+    ) -> RowRejectedError | None:
+        """Write records in one transaction, unless one of them is rejected."""
+        connection = self._connected()
+        try:
+            with rejecting_rows(), connection.transaction():
+                self._become_replica(connection)
+                all_changes = [
+                    Changes(connection, table, list(sink._changes(table, records)))  # noqa: SLF001 -- of this class
+                    for sink, table, records in parts
+                ]
+                apply(connection, all_changes)
+        except RowRejectedError as rejection:
+            return rejection
+        return None
+
+    def _changes(self, table: Table, records: Sequence[Record]) -> Iterator[Change[Record]]:
+        makers: dict[int, tuple[Shape, Rows]] = {}
+        filled = (n for n, it in table.columns.items() if not (it.is_generated or it.is_identity))
+        nulls = dict.fromkeys(filled) if self._omitted_as_null else {}
+        for record in records:
+            shape = shape_in(dict(record.headers or ()))
+            if id(shape) not in makers:
+                makers[id(shape)] = shape, Rows(table, shape, Sender.APPLICATION)
+            part = "key" if record.value is None else "value"
+            fields = fields_of_key(record.key) if record.value is None else record.value
+            if not isinstance(fields, Mapping):
+                names = ", ".join(table.primary_key)
+                raise ValueError(f"its {part} is not a JSON object with the primary key ({names})")  # noqa: TRY004 -- a bad record
+            if record.value is None:
+                fields = {n: x for n, x in fields.items() if column_name(n) in table.primary_key}
+            row = makers[id(shape)][1].of(unrounded(fields))
+            check_key(table, row, part)
+            if record.value is None:
+                yield Change(record, row, is_deletion=True)
+            else:
+                omitted = nulls.keys() - map(column_name, fields)
+                yield Change(record, dict.fromkeys(omitted) | row)
+
+    def _become_replica(self, connection: Connection) -> None:
+        """The setting ends with the transaction, because a pooler may share the connection."""
+        import psycopg  # noqa: PLC0415 -- an extra
+
+        try:
+            if self._as_replica:
+                connection.execute("SET LOCAL session_replication_role = replica")
+        except psycopg.errors.InsufficientPrivilege as error:
+            raise PermissionError(
+                f"as_replica=True is not allowed: {error}; use a superuser, or run GRANT SET ON "
+                "PARAMETER session_replication_role TO the sink's user"
+            ) from error
 
     def _connects_like(self, other: PostgreSQLSink) -> bool:
         theirs = (other._address, other._options, other._as_replica)
@@ -170,9 +227,9 @@ class PostgreSQLSink(RetryingSink):
         by_table: defaultdict[str, list[Record]] = defaultdict(list)
         for sink, its in unsent.items():
             by_table[sink._table] += its  # noqa: SLF001
-        tables = {sink._table: sink._read_table(connection) for sink, its in unsent.items() if its}  # noqa: SLF001
-        parts = [(table, by_table[name]) for name, table in tables.items()]
-        if _write(connection, parts, _as_constraints_allow) is not None:
+        sinks = {sink._table: sink for sink, its in unsent.items() if its}  # noqa: SLF001
+        parts = [(it, read_table(connection, name), by_table[name]) for name, it in sinks.items()]
+        if self._write(parts, _as_constraints_allow) is not None:
             return False
         for sink, its in unsent.items():
             sink._mark_sent(its)  # noqa: SLF001
@@ -196,43 +253,15 @@ class PostgreSQLSink(RetryingSink):
         import psycopg  # noqa: PLC0415 -- an extra
 
         if self._connection is None or self._connection.closed:
-            # This cursor's placeholders are PostgreSQL's own, so a name may contain '%'.
-            options = {**self._options, "cursor_factory": psycopg.RawCursor}
+            # This cursor's placeholders are PostgreSQL's own, so a name may contain '%'. A pooler
+            # loses prepared statements.
+            options = {"prepare_threshold": None, **self._options}
+            options["cursor_factory"] = psycopg.RawCursor
             self._connection = psycopg.connect(self._address, autocommit=True, **options)
-            if self._as_replica:
-                try:
-                    self._connection.execute("SET session_replication_role = replica")
-                except psycopg.errors.InsufficientPrivilege as error:
-                    self.close()
-                    raise PermissionError(
-                        f"as_replica=True is not allowed: {error}; use a superuser, or run GRANT "
-                        "SET ON PARAMETER session_replication_role TO the sink's user"
-                    ) from error
         return self._connection
 
 
-def _write(
-    connection: Connection,
-    parts: Sequence[tuple[Table, Sequence[Record]]],
-    apply: Callable[[Connection, Sequence[Changes]], None],
-) -> RowRejectedError | None:
-    """Write records in one transaction, unless one of them is rejected."""
-    try:
-        with rejecting_rows():
-            all_changes = []
-            for table, records in parts:
-                all_changes.append(changes := Changes(table))
-                for record in records:
-                    key = fields_of_key(record.key) if record.value is None else None
-                    changes.add(key, record.value)
-            with connection.transaction():
-                apply(connection, all_changes)
-    except RowRejectedError as rejection:
-        return rejection
-    return None
-
-
-def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes]) -> None:
+def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes[Record]]) -> None:
     """Run the statements that succeed, and retry the others for as long as they become fewer."""
     import psycopg  # noqa: PLC0415 -- an extra
 
@@ -243,7 +272,7 @@ def _as_constraints_allow(connection: Connection, all_changes: Sequence[Changes]
         for row_id, row in changes.written.items():
             if row.keys() >= whole:
                 changes.deleted.pop(row_id, None)
-        statements = list(changes.statements())
+        statements = list(changes.statements(apart=True))
         is_any_order_right = changes.deleted.keys().isdisjoint(changes.written)
         steps += [[each] for each in statements] if is_any_order_right else [statements]
     connection.execute("SET CONSTRAINTS ALL DEFERRED")

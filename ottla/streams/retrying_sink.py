@@ -21,8 +21,8 @@ from abc import abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import Any, Final
+from dataclasses import dataclass, field
+from typing import Any, Final, Protocol
 
 from quixstreams.sinks import BatchingSink, SinkBackpressureError, SinkBatch
 
@@ -53,6 +53,9 @@ repair. Then the application exits; the records are still in their topic.
 
 _log: Final = logging.getLogger(__name__)
 
+type _Context = tuple[str, Any]
+"""The :attr:`Record.window` and :attr:`Record.source` of a value."""
+
 
 class SinkUnavailableError(Exception):
     """The destination takes nothing now, and may do so later."""
@@ -82,6 +85,8 @@ class Record:
     window: str = ""
     """For a result of ``app.final()``, which no single record causes: its window and key."""
     headers: Any = None
+    source: Any = field(default=None, repr=False, compare=False)
+    """What a dead letter for it needs."""
 
     @property
     def id(self) -> str:
@@ -92,6 +97,22 @@ class Record:
 
 OnRefused = Callable[[Record, str], None]
 """Takes a record that the destination refuses for ever, and its reason."""
+
+
+class DeadLetters(Protocol):
+    """Where an application puts what its sinks refuse (:mod:`ottla.streams.dead_letters`)."""
+
+    def source(self) -> object:
+        """Return the :attr:`Record.source` of the value that a sink gets now."""
+
+    def count_success(self, reader: object) -> None:
+        """Note that a sink has stored a record."""
+
+    def accepts(self, sink: object, record: Record, reason: str) -> bool:
+        """Return whether a refused record may be set aside."""
+
+    def add(self, record: Record, reason: str) -> None:
+        """Write the letter of a refused record, in the open transaction."""
 
 
 def fields_of_key(key: object) -> object:
@@ -113,14 +134,18 @@ class RetryingSink(BatchingSink):
         on_refused: OnRefused | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """``name`` is for the log. Without ``on_refused``, a refused record ends the program."""
+        """``name`` is for the log. Without ``on_refused``, a refused record is a dead letter."""
         super().__init__()
         self._name = name
         self._on_refused = on_refused
         self._clock = clock
         self._flush_until_s = 0.0
-        self._windows: dict[tuple[str, int], list[str]] = {}
-        """By partition: :attr:`Record.window` of each item that was gathered."""
+        self._contexts: dict[tuple[str, int], list[_Context]] = {}
+        """By partition, one for each item that was gathered."""
+        self._letters: DeadLetters | None = None
+        self._refusals: dict[str, str] = {}
+        """The reasons for those of the sent records that are dead letters, by id. A letter is part
+        of a transaction, so it is written again whenever its record is read again."""
         self._sent: dict[tuple[str, int], dict[str, tuple[int | None, int]]] = {}
         """By partition and id: what was sent and may be read again. Each has its offset, unless it
         is a window's result, and its timestamp, because a topic may be deleted and created anew."""
@@ -139,12 +164,16 @@ class RetryingSink(BatchingSink):
         """Take all sinks that are flushed for the same commit."""
         self._neighbours = [each for each in sinks if each is not self]
 
+    def set_dead_letters(self, letters: DeadLetters) -> None:
+        """Take the place for the records that the destination refuses."""
+        self._letters = letters if self._on_refused is None else None
+
     def _unsent(self) -> list[Record]:
         """Return what was gathered of all partitions, and has not been sent."""
         return [
             record
             for place, batch in self._batches.items()
-            for record in _records(batch, self._windows.get(place, []))
+            for record in _records(batch, self._contexts.get(place, []))
             if self._sent.get(place, {}).get(record.id) != _mark(record)
         ]
 
@@ -154,6 +183,9 @@ class RetryingSink(BatchingSink):
 
     def refused(self, record: Record, reason: str) -> None:
         """Pass on a record that the destination refuses for ever."""
+        if self._letters is not None and self._letters.accepts(self, record, reason):
+            self._refusals[record.id] = f"{self._name} rejected it: {reason}"
+            return
         if self._on_refused is None:
             raise RejectedError(
                 f"{self._name} rejected record {record.id}: {reason}; fix the value before it "
@@ -174,12 +206,13 @@ class RetryingSink(BatchingSink):
     ) -> None:
         """Gather a value for the next flush."""
         super().add(value, key, timestamp, headers, topic, partition, offset)
-        self._windows.setdefault((topic, partition), []).append(closing_window.get())
+        context = closing_window.get(), self._letters and self._letters.source()
+        self._contexts.setdefault((topic, partition), []).append(context)
 
     def on_paused(self) -> None:
         """Drop what was gathered: it is read again."""
         super().on_paused()
-        self._windows.clear()
+        self._contexts.clear()
 
     def flush(self) -> None:
         """Send what was gathered; see the module for what happens if that fails."""
@@ -189,24 +222,32 @@ class RetryingSink(BatchingSink):
         except SinkUnavailableError as error:
             raise SinkBackpressureError(self._pause_s(error)) from error
         finally:
-            self._windows.clear()
+            self._contexts.clear()
         self._failures = 0
 
     def write(self, batch: SinkBatch) -> None:
         """Send what was gathered of one partition."""
         sent = self._sent.setdefault((batch.topic, batch.partition), {})
-        records = list(_records(batch, self._windows.get((batch.topic, batch.partition), [])))
+        records = list(_records(batch, self._contexts.get((batch.topic, batch.partition), [])))
         first_offset = next((record.offset for record in records if not record.window), -1)
         results = {record.id for record in records if record.window}
         for name, (offset, _) in list(sent.items()):
             # After a pause, the same windows close again together.
             if (results and name not in results) if offset is None else offset < first_offset:
                 del sent[name]
+                self._refusals.pop(name, None)
         waiting = [record for record in records if sent.get(record.id) != _mark(record)]
+        for record in waiting if self._refusals else ():
+            self._refusals.pop(record.id, None)
         for number, record in enumerate(self.send(waiting), 1):
             sent[record.id] = _mark(record)
+            if self._letters is not None and not (self._refusals and record.id in self._refusals):
+                self._letters.count_success(self)
             if number < len(waiting) and self._clock() > self._flush_until_s:
                 raise SinkBackpressureError(0)
+        for record in records if self._refusals else ():
+            if self._letters is not None and record.id in self._refusals:
+                self._letters.add(record, self._refusals[record.id])
 
     def _pause_s(self, error: SinkUnavailableError) -> float:
         """Return how long to wait after this failure, or give up."""
@@ -224,12 +265,12 @@ class RetryingSink(BatchingSink):
         return pause_ms / 1000
 
 
-def _records(batch: SinkBatch, windows: Sequence[str]) -> Iterator[Record]:
+def _records(batch: SinkBatch, contexts: Sequence[_Context]) -> Iterator[Record]:
     parts: Counter[str | int] = Counter()
-    for item, window in zip(batch, windows or [""] * batch.size, strict=True):
+    for item, (window, source) in zip(batch, contexts or [("", None)] * batch.size, strict=True):
         origin = window or item.offset
         place = (batch.topic, batch.partition, item.offset, parts[origin])
-        yield Record(*place, item.timestamp, item.key, item.value, window, item.headers)
+        yield Record(*place, item.timestamp, item.key, item.value, window, item.headers, source)
         parts[origin] += 1
 
 

@@ -55,8 +55,8 @@ class SetAside:
         }
         self._producer.produce(
             self._topic,
-            _readable(value),
-            _readable(key),
+            readable(value),
+            readable(key),
             merge_headers(header_list(headers), added) + current_trace().lineage_of(value).headers,
         )
         self.counter.inc()
@@ -69,7 +69,8 @@ class SetAside:
             )
 
 
-def _readable(part: object) -> bytes | None:
+def readable(part: object) -> bytes | None:
+    """Return a key or value as it is if it is bytes, and otherwise as JSON."""
     if part is None or isinstance(part, bytes):
         return part
     return json.dumps(part, default=str, skipkeys=True, separators=(",", ":")).encode()

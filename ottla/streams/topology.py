@@ -128,15 +128,18 @@ class Topology:
             self._skipped = None
         return rows
 
+    def pass_over(self, message: Message) -> None:
+        """Commit a record without rows; Quix Streams would leave it unprocessed for ever."""
+        self._skipped = None
+        place = (message.topic(), message.partition(), message.offset())
+        self._app._processing_context.store_offset(*place)
+
     def _take_turns(self) -> None:
         """Let the stages pass on what is due; called between any two records."""
         assert self._progress is not None
         app, mark = self._app, self._progress.mark
         if (skipped := self._skipped) is not None:
-            # Quix Streams does not commit its offset, so it would look unprocessed for ever.
-            self._skipped = None
-            place = (skipped.topic(), skipped.partition(), skipped.offset())
-            app._processing_context.store_offset(*place)
+            self.pass_over(skipped)
         if time.monotonic() - self._checked_s > TURN_S:
             self._checked_s = time.monotonic()
             if not mark.until_ms or any(stage.is_waiting() for stage in self._stages):

@@ -27,7 +27,8 @@ from tests.advice.sources import (
 )
 
 HERE = Path(__file__).parent
-SITUATIONS = [*HERE.glob("test_*.py"), HERE.parent / "upgrade" / "test_advice.py"]
+ELSEWHERE = ("upgrade/test_advice.py", "loading/test_page.py", "streams/test_dead_letters.py")
+SITUATIONS = [*HERE.glob("test_*.py"), *(HERE.parent / each for each in ELSEWHERE)]
 
 MENTIONS = {
     ("cli/main.py", "up"),  # which it removes from the errors on a server

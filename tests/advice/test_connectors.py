@@ -77,6 +77,26 @@ def test_failed_connector_is_described_and_restarted(user, broker):
 
 @pytest.mark.integration
 @pytest.mark.slow
+def test_dead_letters_of_a_loader_are_shown_and_resent(user, broker):
+    user.connect_to(broker.grpc_address)
+    with FakeWorker() as worker:
+        user.set_variable("OTTLA_CONNECT_WORKER", worker.url)
+        worker.add_loader("events")
+        place = {"id": 1, "topic": "t", "partition": 0, "offset": 4, "failed_at_ms": 0}
+        worker.letters = [place | {"reason": "it is not JSON", "key": None, "value": "eA=="}]
+        worker.loads = {"dead_letters": 1}
+
+        with user.resolving(
+            "health/connector_checks.py:check_connectors",
+            "connect dead-letters",
+            "Connector events has 1 dead letter",
+        ) as advice:
+            assert "it is not JSON" in advice.follow()
+            user.run("connect", "resend", "events", "--all")
+
+
+@pytest.mark.integration
+@pytest.mark.slow
 def test_group_without_a_translated_offset_is_reset_to_the_beginning(user, broker):
     user.connect_to(broker.grpc_address)
     user.run("topic", "create", "users", "--partitions", "2")

@@ -191,6 +191,26 @@ def test_dead_letters_are_shown_and_resent(user, address):
     assert "waiting\t1" in user.run("queue", "describe", "mail")
 
 
+def test_dead_letters_of_a_consumer_group_are_shown_and_discarded(user, address):
+    user.run("topic", "create", "visits")
+    send(address, "visits")
+    options = {"group_id": "stats", "value_type": dict, "dead_letter_topic": "dlq.stats"}
+    with Consumer("visits", bootstrap_servers=address, **options) as consumer:
+        eventually(
+            lambda: consumer.getmany(timeout_ms=100) or "dlq.stats" in user.run("topic", "list")
+        )
+        consumer.commit()
+
+    with user.resolving(
+        "health/client_checks.py:check_dead_letters",
+        "queue dead-letters",
+        "Group stats has 1 dead letter",
+        changes={"dlq.stats"},
+    ) as advice:
+        assert "visits-" in advice.follow()
+        user.run("queue", "discard", "stats", "--all", "--yes")
+
+
 def test_dead_letters_without_their_topic_are_shown_and_written(user, address):
     user.run("queue", "create", "orphan")
     user.run("topic", "delete", "dlq.orphan", "--yes")

@@ -9,6 +9,8 @@ from collections import Counter
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
+from ottla.connect import loaders
+
 
 class FakeWorker:
     """Holds connectors; each has one task, which runs unless ``fail`` said why not."""
@@ -36,6 +38,7 @@ class FakeWorker:
         self.offsets = []
         self.slot = {"retained_bytes": 1000}
         self.loads = {}
+        self.letters = []
         self.snapshot = {"rows": "3", "finished_at_ms": "0"}
         """How a requested snapshot ends, at once."""
         self.busy = 0
@@ -61,6 +64,9 @@ class FakeWorker:
     def capture(self, name):
         """Add a running connector for PostgreSQL."""
         self._put(name, {"connector.class": "ottla.connect.PostgresSource"}, 201)
+
+    def add_loader(self, name):
+        self.configs[name], self.states[name] = {"connector.class": loaders.CLASS}, "RUNNING"
 
     def fail(self, name, trace):
         self.traces[name] = trace
@@ -95,6 +101,8 @@ class FakeWorker:
             return 200, [{"name": "pin", "type": "PASSWORD"}, {"name": "user", "type": "STRING"}]
         if path.startswith("/ottla/") and self.has_plugin:
             *_, name, route = path.split("/")
+            if name == "dead-letters":
+                return 200, {"positions": self._letters(route)}
             if method == "DELETE":
                 assert self.states[name] == "STOPPED"
                 self.publications_dropped.append(name)
@@ -139,6 +147,13 @@ class FakeWorker:
                 del self.configs[name]
                 return 204, None
         return 405, {"message": f"{method} {path}"}
+
+    def _letters(self, action):
+        """All are selected, and all that are resent can be loaded."""
+        letters = self.letters
+        if action in {"resend", "discard"}:
+            self.letters, self.loads["dead_letters"] = [], 0
+        return [json.dumps(each if action == "list" else each["id"]) for each in letters]
 
     def _put(self, name, config, status):
         if self.invalid:

@@ -4,8 +4,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+from ottla.client.profile import Profile, client_files
+from ottla.connect.cluster_login import java_settings
 from ottla.connect.jars import InstalledJars
 from ottla.connect.worker import WorkerPlan, WorkerProcess, for_all_clients, write_properties
+from ottla.loading.decoding import credentials
 
 
 def test_worker_ends_when_its_starter_is_killed():
@@ -42,11 +45,20 @@ def test_settings_of_the_user_outrank_the_defaults(tmp_path):
 def test_certificates_are_for_every_client_of_the_worker(tmp_path):
     for name in ("ca.pem", "client.pem", "client-key.pem"):
         (tmp_path / name).write_text(f"{name}\nsecond line\n")
-    plan = WorkerPlan(kafka="b:9092", host="h", port=1, secrets=tmp_path, certificates=tmp_path)
+    profile = Profile({"kafka_bootstrap_servers": "b:9092", **client_files(tmp_path)})
+    login = for_all_clients(java_settings(profile.librdkafka()))
+    plan = WorkerPlan(kafka="b:9092", host="h", port=1, secrets=tmp_path, settings=login)
     written = write_properties(plan.properties(InstalledJars(Path("/jars"))))
 
     for client in ("", "producer.", "consumer.", "admin."):
         assert f"\n{client}ssl.keystore.key=client-key.pem\\nsecond line\\n\n" in written
+
+
+def test_loader_gets_back_the_login_of_a_profile():
+    login = {"username": 'a"b', "password": 'c\\";d'}
+    profile = Profile({"kafka_bootstrap_servers": "b:9092", **login})
+
+    assert credentials(java_settings(profile.librdkafka())) == login
 
 
 def test_connectors_log_in_like_their_worker_unless_they_have_their_own_setting():

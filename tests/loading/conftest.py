@@ -14,6 +14,7 @@ from ottla.loading.erased_records import topic_id_text
 from ottla.loading.loader import RETRY_S, Loader
 from ottla.loading.messages import Batch, Record, Start, Topic
 from ottla.record.captured_tables import TABLES_TOPIC
+from ottla.testing.broker_process import BrokerProcess
 from tests.loading.fake_cluster import FakeCluster
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
@@ -110,6 +111,11 @@ class Task:
             WHERE attrelid = %s::regclass AND attnum > 0 AND NOT attisdropped"""
         return self.sql(query, [table]).fetchone()[0]
 
+    def letters(self, topic):
+        """Return the value and the reason of each dead letter, by its offset."""
+        query = "SELECT record_offset, value, reason FROM ottla.dead_letters WHERE topic = %s"
+        return {offset: (value, reason) for offset, value, reason in self.sql(query, [topic])}
+
     def problems(self):
         return dict(self.sql("SELECT topic, problem FROM ottla.loads WHERE problem IS NOT NULL"))
 
@@ -170,6 +176,12 @@ def server():
             yield running
     except NotAvailableError as error:
         pytest.skip(str(error))
+
+
+@pytest.fixture(scope="module")
+def registry():
+    with BrokerProcess() as broker:
+        yield broker.schema_registry_url
 
 
 @pytest.fixture

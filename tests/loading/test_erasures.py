@@ -72,8 +72,10 @@ def restored_afterwards(task):
 
 def as_of_0_8_0(task):
     task.stop()
-    task.sql("""DROP TABLE ottla.origins, ottla.loaders; ALTER TABLE ottla.loads DROP table_id,
-        DROP created_ms, DROP untracked, DROP cluster_id, DROP erasures_applied""")
+    task.sql("""DROP TABLE ottla.origins, ottla.loaders, ottla.dead_letters;
+        ALTER TABLE ottla.loads DROP table_id, DROP created_ms, DROP untracked, DROP cluster_id,
+        DROP erasures_applied, DROP has_erasures, DROP is_copying, DROP excess_failures,
+        DROP is_resumed""")
     task.cluster.copies.clear()
 
 
@@ -237,11 +239,11 @@ def test_erasure_is_not_confirmed_while_a_row_cannot_be_deleted(task, orders):
 
 
 def test_erasure_removes_the_problem_that_quotes_its_record(task, orders, caplog):
-    source = orders("events")
+    source = orders("captured")
     source.loaded()
     task.sql("ALTER TABLE orders ADD CHECK (id < 4)")
     source.write(4, "secret")
-    assert "secret" in task.run().problems()["orders"]
+    assert "secret" in str(task.run().problems())
     source.erase(key={"id": 4})
 
     assert (task.run().problems(), "secret" in caplog.text) == ({}, False)

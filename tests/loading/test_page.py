@@ -8,8 +8,10 @@ import os
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
+from threading import Event
 from urllib.parse import urlsplit
 
 import psycopg
@@ -20,6 +22,7 @@ from compat.verdict import NotAvailableError
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
 from ottla.connect.jars import cache_directory
+from tests.advice.elsewhere import User
 from tests.docs.test_tour import reserve_ports
 from tests.docs.test_tutorial import Terminal, is_as_shown
 from tests.polling import wait_until
@@ -101,7 +104,9 @@ class Reader:
                 rows = database.execute(f"SELECT to_jsonb(t) FROM {table} t ORDER BY t::text")
             except psycopg.errors.UndefinedTable:
                 return None
-            return [each.name for each in database.execute(f"TABLE {table}").description], [*rows]
+            return [
+                each.name for each in database.execute(f"SELECT * FROM {table} t").description
+            ], [*rows]
 
         wait_until(
             lambda: content(self.warehouse) == content(self.store),
@@ -217,11 +222,87 @@ def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):
 
     reader.run("""echo '{"id": 2, "note": "\\u0000"}' | ottla produce notes""")
 
+    until_listed(reader, "it has 1 dead letter")
+    user, said = User(reader.run), reader.run(f"{load} --topic notes --replace")
+    assert "cannot be converted" in user.follow("cli/connect/load.py", "connect dead-letters", said)
+    assert "1 dead letter failed again" in reader.run("ottla connect resend events --all", status=1)
+    assert "discarded 1 dead letter" in reader.run("ottla connect discard events 1-9 --yes")
+
+
+def test_loader_is_failing_if_most_records_fail_until_it_is_resumed(reader):
+    reader.warehouse.execute("ALTER TABLE notes ADD CONSTRAINT few CHECK (id < 2)")
+    reader.run("""seq 3 40 | sed 's/.*/{"id": &, "note": "b"}/' | ottla produce notes""")
+    until_listed(reader, "events\tsink\tfailing")
+
+    user, said = User(reader.run), reader.run("ottla connect list")
+    assert "sets aside the" in user.follow("loading/topic_copy.py", "connect resume", said)
+    until_listed(reader, "events\tsink\trunning\t1\twarning: it has 38 dead letters")
+    reader.warehouse.execute("ALTER TABLE notes DROP CONSTRAINT few")
+
+    assert "has loaded 38 dead letters" in reader.run("ottla connect resend events --all")
+    assert "tables remain" in reader.run("ottla connect remove events")
+
+
+def test_table_without_a_key_is_copied_with_its_equal_rows_while_it_is_written_to(reader):
+    reader.store.execute("CREATE TABLE audit (what text); INSERT INTO audit VALUES ('a'), ('a')")
+    stop = Event()
+
+    def write():
+        with psycopg.connect(reader.server.address, dbname="store", autocommit=True) as store:
+            while not stop.wait(0.002):
+                store.execute("INSERT INTO audit VALUES ('b')")
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        try:
+            wait_until(
+                lambda: reader.warehouse.execute("SELECT to_regclass('audit')").fetchone()[0]
+            )
+            reader.store.execute("UPDATE audit SET what = 'c' WHERE ctid = '(0,1)'")
+            rows = "SELECT count(*) FROM audit WHERE what = 'c'"
+            wait_until(lambda: reader.warehouse.execute(rows).fetchone()[0], timeout_s=PATIENCE_S)
+        finally:
+            stop.set()
+        writing.result()
+
+    reader.until_equal("(SELECT what FROM audit)")
+    assert "equal" in reader.run("ottla connect verify shop-load --table audit")
+
+
+def test_rows_that_differ_are_named_and_repaired(reader):
+    reader.store.execute("""CREATE TABLE stock (id int PRIMARY KEY, n int);
+        INSERT INTO stock SELECT n, n FROM generate_series(1, 9) n""")
+    reader.until_equal("stock")
+    reader.warehouse.execute("""UPDATE stock SET n = 0 WHERE id = 1; DELETE FROM stock WHERE id = 2;
+        INSERT INTO stock VALUES (10, 10)""")
+
+    said = reader.run("ottla connect verify shop-load", status=1)
+
+    named = ("changed in public.stock: id=1", "missing in public.stock: id=2", "extra in public")
+    assert [each for each in named if each not in said] == [], said
+    assert said.count("difference") == 1
+    assert "3 rows repaired" in reader.run("ottla connect verify shop-load --repair")
+    reader.until_equal("stock")
+
+
+def test_repair_does_not_bring_an_erased_row_back(reader):
+    reader.run("ottla erase shop.public.stock --key 3 --yes")
+    wait_until(lambda: not reader.warehouse.execute("SELECT FROM stock WHERE id = 3").rowcount)
+
+    said = reader.run("ottla connect verify shop-load --table stock --repair", status=1)
+
+    assert "missing in public.stock: id=3" in said
+    reader.store.execute("DELETE FROM stock WHERE id = 3")
+    user = User(reader.run)
+    user.follow("cli/connect/verify.py", "connect snapshot", said)
+    reader.run("ottla connect verify shop-load --table stock")
+
+
+def until_listed(reader, text):
     def listed():
         return reader.run("ottla connect list")
 
-    wait_until(lambda: "stopped loading topic notes" in listed(), listed, timeout_s=PATIENCE_S)
-    assert "tables remain" in reader.run("ottla connect remove events")
+    wait_until(lambda: text in listed(), listed, timeout_s=PATIENCE_S)
 
 
 def test_customer_is_erased_from_the_warehouse_as_the_page_on_erasures_shows(reader):

@@ -11,16 +11,9 @@ import pytest
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.schemas.codec.framing import prefix_of
 from ottla.schemas.model import Schema, SchemaType
-from ottla.testing.broker_process import BrokerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
-
-
-@pytest.fixture(scope="module")
-def registry():
-    with BrokerProcess() as broker:
-        yield broker.schema_registry_url
 
 
 @pytest.fixture

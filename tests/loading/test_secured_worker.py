@@ -1,10 +1,13 @@
-"""A real worker, which knows only the Kafka address of a secured cluster, runs a loader."""
+"""A real worker runs loaders on a secured cluster."""
 
 import os
+import shutil
 import subprocess
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
+from pathlib import Path
 
+import psycopg
 import pytest
 
 from compat.connect_jars import ensure_connect
@@ -15,6 +18,7 @@ from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import OTTLA, run_ottla
 from tests.polling import wait_until
+from tests.table_migrations.site import Database
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -25,11 +29,65 @@ def status_of(port, path):
         return connection.getresponse().status
 
 
-def test_rest_port_needs_a_login_and_an_erasure_waits_for_a_paused_loader(task, tmp_path):
+@pytest.fixture(autouse=True)
+def _worker_is_installed():
     try:
         ensure_connect(os.environ, print)
     except NotAvailableError as error:
         pytest.skip(str(error))
+
+
+def require_tls(database, certs):
+    """Let only the user ann log in anew, with TLS and a password."""
+    data = Path(database.sql("SHOW data_directory").fetchone()[0])
+    for name, source in (("server.crt", "broker-0.pem"), ("server.key", "broker-0-key.pem")):
+        shutil.chown(shutil.copyfile(certs / source, data / name), data.owner())
+        (data / name).chmod(0o600)
+    (data / "pg_hba.conf").write_text("hostssl all ann all scram-sha-256\nhost all app all trust\n")
+    database.sql("ALTER SYSTEM SET ssl = on")
+    database.sql("CREATE ROLE ann LOGIN REPLICATION PASSWORD 'sesame'; SELECT pg_reload_conf()")
+
+
+def test_three_commands_work_with_the_profile_and_tls_and_a_missing_right_is_shown(tmp_path):
+    def running(*words):
+        options = {"env": environment, "stdout": subprocess.PIPE}
+        process = stack.enter_context(subprocess.Popen([*OTTLA, *words, "--json"], **options))
+        stack.callback(process.terminate)
+        assert process.stdout.readline()
+
+    def connect(*words):
+        return run_ottla("connect", *words, env=environment, cwd=tmp_path).stdout
+
+    port = str(free_port())
+    environment = {name: value for name, value in os.environ.items() if "OTTLA" not in name}
+    environment |= {"XDG_DATA_HOME": str(tmp_path), "PGPASSWORD": "sesame"}
+    with ExitStack() as stack:
+        database = Database(stack)
+        ports = [f"--{name}-port={free_port()}" for name in ("grpc", "kafka")]
+        ports += ["--http-port=0", "--schema-registry-port=0"]
+        running("up", "--secure", "--brokers=1", f"--data={tmp_path / 'data'}", *ports)
+        environment["OTTLA_PROFILE"] = str(tmp_path / "data/certs/admin.toml")
+        environment["OTTLA_CONNECT_WORKER"] = f"http://127.0.0.1:{port}"
+        running("connect", "up", "--heap=400m", f"--port={port}")
+        require_tls(database, tmp_path / "data/certs")
+        database.sql("CREATE DATABASE warehouse OWNER ann")
+        database.sql("""CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1);
+            ALTER TABLE users OWNER TO ann; GRANT CREATE ON DATABASE postgres TO ann""")
+        server = database.address.replace("app@", "ann@").rpartition("/")[0]
+        tls = "?sslmode=verify-full&sslrootcert=data/certs/ca.pem"
+        addresses = ("--from", f"{server}/postgres{tls}", "--to", f"{server}/warehouse{tls}")
+
+        assert "has loaded its topics" in connect("add", "shop", *addresses, "--wait")
+        del environment["PGPASSWORD"]
+        assert "public.users\t1\tequal" in connect("verify", "shop-load")
+
+        with psycopg.connect(database.address, dbname="warehouse") as warehouse:
+            warehouse.execute("ALTER TABLE users OWNER TO app")
+        database.sql("INSERT INTO users VALUES (2)")
+        wait_until(lambda: "shop-load\tsink\tfailing" in connect("list"), timeout_s=60)
+
+
+def test_rest_port_needs_a_login_and_an_erasure_waits_for_a_paused_loader(task, tmp_path):
     certs, port = tmp_path / "certs", free_port()
     run_ottla("certs", "create", "--out", certs)
     files = {"ssl_ca_location": certs / "ca.pem", "ssl_certificate_location": certs / "client.pem"}

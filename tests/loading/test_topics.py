@@ -1,6 +1,7 @@
-"""A topic of JSON becomes a table, exactly once; a bad record stops only that table."""
+"""A topic of JSON becomes a table, exactly once."""
 
 from decimal import Decimal
+from hashlib import sha256
 
 import pytest
 
@@ -60,42 +61,43 @@ def test_declared_types_are_used(task):
     )
 
 
+def test_names_that_postgresql_cannot_have_are_shortened_and_get_a_hash(task):
+    topic, long = "t" * 64, "é" * 40
+    task.send(topic, {"xmin": 1, "": 2, "a\0": 3, long + "1": 4, long + "2": 5, "_key": 6}, b"k")
+    table = "t" * 54 + "_" + sha256(topic.encode()).hexdigest()[:8]
+
+    assert task.start().run().rows(table)[0][3:] == ("k", 1, 2, 3, 4, 5, 6)
+    assert f"xmin_{sha256(b'xmin').hexdigest()[:8]} bigint" in task.columns(table)
+
+
+def test_erasure_finds_a_field_under_the_name_of_its_column(task):
+    for number in (1, 2):
+        task.send("t", {"n": number, "xmin": number})
+    task.start().run().erase("t", where="xmin=1")
+
+    assert task.run().rows("t", "n") == [(2,)]
+
+
 @pytest.mark.parametrize(
-    ("bad", "reason"),
-    [
-        ({"id": 2, "name": "a\0b"}, "cannot be converted to text"),
-        ({"id": "two"}, "invalid input syntax for type bigint"),
-        ({"name": "nobody"}, "null value in column"),
-        ({"id": 2, "n" * 64: 1}, "is not a name"),
-        (b"\xff", "is not JSON"),
-        (b'{"id": 2, "a": ' + b"[" * 100_000, "it is nested too deeply"),
-    ],
-    ids=["NUL", "type", "no key", "long name", "binary", "deep"],
+    ("key", "value"), [({"id": 1, "line": 2}, {"n": 2}), ({"id": 2}, {"id": 1, "n": 2})]
 )
-def test_bad_record_stops_only_its_table_until_the_statement_skips_it(task, bad, reason):
-    for value in ({"id": 1, "name": "ann"}, bad, {"id": 3}):
-        task.send("t", value)
-    task.send("others", {"id": 1})
+def test_other_key_of_a_compacted_topic_does_not_replace_a_row(task, key, value):
+    task.create("stock", "compact")
+    task.send("stock", {"n": 1}, {"id": 1})
+    task.send("stock", value, key)
 
-    problem = task.start(key=["id"]).run().problems()["t"]
-
-    assert "the record at offset 1 of partition 0 was rejected" in problem
-    assert reason in problem
-    assert (task.rows("t", "id"), task.rows("others")) == ([(1,)], [(1,)])
-
-    task.sql(problem.partition("in the destination: ")[2])
-
-    assert (task.run().rows("t", "id"), task.problems()) == ([(1,), (3,)], {})
+    assert (task.start().run().rows("stock"), [*task.letters("stock")]) == ([(1, 1)], [1])
 
 
-def test_loading_continues_when_the_table_accepts_the_record(task):
-    task.sql("CREATE TABLE t (id int PRIMARY KEY, name varchar(1))")
-    task.send("t", {"id": 1, "name": "ann"})
-    assert "value too long" in task.start().run().problems()["t"]
+def test_compacted_topic_is_loaded_again_if_tombstones_may_have_expired(task):
+    task.create("stock", "compact")
+    for number in (1, 2):
+        task.send("stock", {"n": number}, {"id": number})
+    task.start().run().logs["stock", 0][0] = None
+    task.sql("""INSERT INTO stock VALUES (9, 9);
+        UPDATE ottla.loads SET followed_at = now() - interval '2 days'""")
 
-    task.sql("ALTER TABLE t ALTER name TYPE text")
-
-    assert (task.run().rows("t"), task.problems()) == ([(1, "ann")], {})
+    assert task.start().run().rows("stock") == [(2, 2), (9, 9)]
 
 
 def test_loader_continues_from_the_offsets_of_a_destination_that_went_back(task):

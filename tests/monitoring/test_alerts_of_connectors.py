@@ -18,6 +18,7 @@ def test_problems_of_a_connector_and_its_worker_raise_their_alerts(jobs, tmp_pat
     with ExitStack() as stack:
         with FakeWorker() as worker:
             worker.capture("shop")
+            worker.add_loader("load")
             registry.register(ConnectMetrics(worker.url, tmp_path))
             server, _ = start_http_server(job.ports[0], "127.0.0.1", registry)
             stack.callback(server.server_close)
@@ -30,6 +31,8 @@ def test_problems_of_a_connector_and_its_worker_raise_their_alerts(jobs, tmp_pat
             job.wait_firing("OttlaConnectorRetainsWal", 'connector="shop"')
             worker.offsets = [{"partition": {"ottla": "tables"}, "offset": {"warning a": "no key"}}]
             job.wait_firing("OttlaConnectorTableStopped", 'connector="shop"')
+            worker.loads = {"dead_letters": 1}
+            job.wait_firing("OttlaLoaderDeadLetters", 'connector="load"')
             worker.fail("shop", "a.B: no login")
             job.wait_firing("OttlaConnectorFailing", 'connector="shop"')
 

@@ -53,6 +53,11 @@ def test_dead_letters_are_reported_when_written_and_when_stuck(job, address, adm
             producer.send_and_wait("bad", b"x")
 
 
+def test_first_dead_letter_of_an_application_is_reported(job, producer):
+    with job.causing("OttlaApplicationDeadLetters", 'group="stats"'):
+        producer.send_and_wait("dlq.stats", b"x")
+
+
 def test_records_that_a_group_has_missed_are_reported(job, admin, producer):
     producer.send_and_wait("brief", b"x")
     admin.alter_group_offsets("absent", {TopicPartition("brief", 0): 0})

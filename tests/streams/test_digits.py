@@ -2,24 +2,29 @@
 
 from quixstreams.utils.json import dumps
 
-from ottla.loading.digits import decode
+from ottla.loading.digits import decode, unrounded
+from ottla.loading.rows import Rows, Sender
+from ottla.loading.shapes import UNDECLARED
 from ottla.loading.table import Column, Table
 
 LONG = "-514607022.29239452"
-RECORD = f'{{"n":{LONG},"list":[{LONG}],"document":{{"a":{LONG}}}}}'.encode()
-PLAIN = {"is_key": False, "is_generated": False, "is_identity": False}
+RECORD = f'{{"n":{LONG},"list":[{LONG},1e-400],"document":{{"a":{LONG}}}}}'.encode()
 COLUMNS = [
-    Column("n", "numeric", "", is_array=False, **PLAIN),
-    Column("list", "numeric[]", "", is_array=True, **PLAIN),
-    Column("document", "jsonb", "jsonb", is_array=False, **PLAIN),
+    Column(name="n", type="numeric", base="numeric"),
+    Column(name="list", type="numeric[]", base="numeric", is_array=True),
+    Column(name="document", type="jsonb", base="jsonb"),
 ]
-TABLE = Table("t", {each.name: each for each in COLUMNS})
+
+
+def row_of(value):
+    table = Table("t", {each.name: each for each in COLUMNS})
+    return Rows(table, UNDECLARED, Sender.APPLICATION).of(unrounded(value))
 
 
 def test_row_has_all_digits():
-    assert TABLE.row_of(decode(RECORD)) == {
+    assert row_of(decode(RECORD)) == {
         "n": LONG,
-        "list": [LONG],
+        "list": [LONG, "1E-400"],
         "document": f'{{"a":{LONG}}}',
     }
 
@@ -29,5 +34,5 @@ def test_application_can_change_and_serialize_the_value():
 
     value["n"] *= 0.5
 
-    assert TABLE.row_of(value)["n"] == float(LONG) / 2
+    assert row_of(value)["n"] == float(LONG) / 2
     assert decode(dumps(value)) == value

@@ -4,6 +4,7 @@ import random
 import sys
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,9 +14,9 @@ pytest.importorskip("psycopg")
 
 from quixstreams.sinks import SinkBackpressureError  # noqa: E402
 
-from ottla.loading.table import Column  # noqa: E402
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
+from tests.loading.pooler import changed_settings, pooled  # noqa: E402
 
 sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402
@@ -86,7 +87,8 @@ def test_a_record_without_a_value_deletes_the_row_of_its_key(table):
         {"name": "nobody"},
         [1],
         "text",
-        {"id": 2, "n" * 64: 1},
+        {"id": "02"},
+        {"id": 2, "born": "1990-02-03T12:00"},
         {"id": 2, "name": "\x00"},
         {"id": 2, "tags": [float("nan")]},
         (b"\xff", None),
@@ -119,6 +121,8 @@ def test_a_key_that_was_not_deserialized_deletes_too(table):
         ("jsonb", '{"a": 1.10}', '{"a": 1.10}'),
         ("jsonb", "null", "null"),
         ("jsonb", "plain", '"plain"'),
+        ("jsonb", "[-Infinity]", '"[-Infinity]"'),
+        ("numeric(4,2)", 0.1 + 0.2, "0.30"),
         ("json[]", ['{"a":1}', None], '{"{\\"a\\":1}",NULL}'),
         ("bytea", "AAE=", "\\x0001"),
         ("bytea", "\\x0001", "\\x0001"),
@@ -209,11 +213,12 @@ def test_a_table_without_a_primary_key_is_not_written_to(table):
         deliver(table, ANN)
 
 
-@pytest.mark.parametrize("text", ["NaN", "Infinity", "[-Infinity]"])
-def test_text_that_only_python_parses_as_json_is_sent_as_a_json_string(text):
-    flags = dict.fromkeys(("is_array", "is_key", "is_generated", "is_identity"), False)
+def test_settings_of_a_replica_do_not_reach_other_clients_of_a_pooler(table):
+    with pooled(table.address) as address:
+        for _ in range(2):
+            deliver(SimpleNamespace(address=address), ANN, as_replica=True)
 
-    assert Column("tags", "jsonb", "jsonb", **flags).converted(text) == f'"{text}"'
+        assert not changed_settings(address)
 
 
 @pytest.fixture(params=[("customers", "orders"), ("orders", "customers")], ids="-".join)

@@ -7,6 +7,7 @@ from contextlib import closing
 import psycopg
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
+from ottla.record.captured_tables import ROW_ID
 from tests.table_migrations.site import CONNECTOR
 from tests.table_migrations.workload import SECRET
 
@@ -48,7 +49,7 @@ class Comparison:
 
     def _of_topic(self, table, columns):
         values = [value.decode() for value in self._latest[table].values()]
-        if other := [each for each in values if json.loads(each).keys() != set(columns)]:
+        if other := [each for each in values if json.loads(each).keys() - {ROW_ID} != {*columns}]:
             return [f"other columns: {other[0]}"]
         rows = f"json_populate_recordset(NULL::{table}, %s)"
         return _rows(self._site.source, rows, [f"[{','.join(values)}]"])
@@ -88,7 +89,7 @@ class Comparison:
 
 def _rows(database, relation, parameters=None):
     try:
-        query = f"SELECT to_jsonb(each)::text FROM {relation} each"
+        query = f"SELECT (to_jsonb(each) - '{ROW_ID}')::text FROM {relation} each"
         return [row for (row,) in database.sql(query, parameters)]
     except (psycopg.DataError, psycopg.errors.UndefinedTable) as error:
         return [str(error).splitlines()[0]]

@@ -88,14 +88,9 @@ class Site(ExitStack):
         return self
 
     def add(self, settings, *, has_warehouse):
-        """Add the connectors, and give the table without a key the one that the refusal names."""
         settings = [*settings, "topic.creation.default.partitions=2"]
         add = ["add", CONNECTOR, "--from", self.source.address, *(f"--set={x}" for x in settings)]
         add += ["--to", self.warehouse.address] * has_warehouse
-        refusal = self._connect(*add).stderr
-        remedy = refusal.partition("pgbench_history has no primary key (")[2].partition(");")[0]
-        assert remedy, refusal
-        self.source.sql(remedy)
         added = self._connect(*add)
         assert added.returncode == 0, added.stderr
 
@@ -122,6 +117,7 @@ class Site(ExitStack):
         found = []
         for each in json.loads(listed.stdout):
             found += [f"{each['name']}: {x}" for x in (each["reason"], *each["warnings"]) if x]
+            found += [f"{each['name']} is loading {topic}" for topic in each["copying"]]
             if each["snapshot"] and each["snapshot"]["finished_at_ms"] is None:
                 found.append(f"{each['name']} is copying {each['snapshot']['table']}")
         return found

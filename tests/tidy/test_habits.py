@@ -42,6 +42,7 @@ MAY_CATCH_EVERYTHING = {
     PACKAGE / "celery" / "_internal" / "workflows.py",  # a body that cannot be sent fails its chord
     PACKAGE / "celery" / "_internal" / "ends.py",  # unpickling may raise anything
     PACKAGE / "client" / "end_watch.py",  # logs the error of the application's handler, and retries
+    PACKAGE / "streams" / "dead_letters.py",  # a deserializer may raise anything
     PACKAGE / "streams" / "stages.py",  # asks on_processing_error, and raises unless it suppresses
     PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
     PACKAGE / "http" / "server.py",  # logs the bug of a page or an API, and responds with 500

@@ -53,6 +53,7 @@ PLACES = {
         "client/admin/queue_creation.py",
         "client/consumer/undecodable.py",
         "cluster/serving/subscribe/queue_setup.py",
+        "streams/dead_letters.py",
     ),
     "scheduled records": ("cluster/serving/services/cluster.py",),
     "errors of jobs": ("cluster/coordination/coordinator/coordinator_topic.py",),
@@ -67,7 +68,12 @@ PLACES = {
     ),
     "internal topics of stream applications": (),
     "local state of stream applications": ("streams/erasing.py", "streams/instance.py"),
-    "tables of loaders": ("loading/ledger.py", "loading/migration.py", "loading/row_origins.py"),
+    "tables of loaders": (
+        "loading/dead_letters.py",
+        "loading/ledger.py",
+        "loading/migration.py",
+        "loading/row_origins.py",
+    ),
     "backups": ("backup/capture.py", "backup/store.py"),
 }
 

@@ -13,6 +13,8 @@ from typing import BinaryIO
 import click
 
 from ottla.cli.arguments import parse_configs
+from ottla.cli.connect import loader_commands
+from ottla.cli.connect.options import name_argument, worker_option
 from ottla.cli.failure import require_unix
 from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option, yes_option
@@ -20,21 +22,8 @@ from ottla.config.addresses import PORT_MAX, Address
 from ottla.config.quantities import size_bytes_of
 from ottla.connect import mirror, postgres
 from ottla.connect.worker import HEAP_DEFAULT, for_all_clients
-from ottla.connect.worker_client import PORT_DEFAULT, URL_DEFAULT
+from ottla.connect.worker_client import PORT_DEFAULT
 from ottla.model.limits import KIB, MIB
-
-KAFKA_DEFAULT = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
-"""The Kafka ports of the brokers that ``ottla up`` starts: one that lives is enough."""
-
-_worker_option = click.option(
-    "--worker",
-    metavar="URL",
-    envvar="OTTLA_CONNECT_WORKER",
-    default=URL_DEFAULT,
-    help="REST address of a Kafka Connect worker.  [default: $OTTLA_CONNECT_WORKER or "
-    f"{URL_DEFAULT}]",
-)
-_name_argument = click.argument("name")
 
 
 def _parse_heap(context: click.Context, parameter: click.Parameter, text: str) -> str:
@@ -50,7 +39,7 @@ def _parse_heap(context: click.Context, parameter: click.Parameter, text: str) -
     return f"{size_bytes // KIB}k"
 
 
-@click.group
+@click.group(commands=loader_commands.COMMANDS)
 def connect() -> None:
     """Copy databases and clusters into topics, and topics into PostgreSQL. Needs Java."""
 
@@ -59,10 +48,14 @@ def connect() -> None:
 @click.option(
     "--kafka",
     metavar="HOST:PORT",
-    envvar="OTTLA_KAFKA_BOOTSTRAP",
-    default=KAFKA_DEFAULT,
-    help="Kafka addresses of brokers, separated by commas.  [default: $OTTLA_KAFKA_BOOTSTRAP, or "
-    "local ports 9092 to 9094]",
+    help="Kafka addresses of brokers, separated by commas.  [default: $OTTLA_KAFKA_BOOTSTRAP, the "
+    "profile's, or local ports 9092 to 9094]",
+)
+@click.option(
+    "--profile",
+    metavar="NAME",
+    help="Connection profile with the addresses and the worker's login. A login from --certs or "
+    "--config replaces the profile's.  [default: $OTTLA_PROFILE]",
 )
 @click.option(
     "--certs",
@@ -127,7 +120,8 @@ def connect() -> None:
 @json_option
 def up(
     *,
-    kafka: str,
+    kafka: str | None,
+    profile: str | None,
     certs: Path | None,
     host: str,
     port: int,
@@ -150,6 +144,7 @@ def up(
     from_file = {} if config_file is None else for_all_clients(read_config(config_file.read()))
     wanted = Wanted(
         kafka=kafka,
+        profile=profile,
         certificates=certs,
         host=host,
         port=port,
@@ -162,7 +157,7 @@ def up(
 
 
 @connect.command
-@_name_argument
+@name_argument
 @click.option(
     "--from",
     "source",
@@ -248,7 +243,7 @@ def up(
 @click.option(
     "--wait", is_flag=True, help="Wait until a database's snapshot has finished, and is loaded."
 )
-@_worker_option
+@worker_option
 def add(
     name: str,
     *,
@@ -347,7 +342,7 @@ def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool
 
 
 @connect.command
-@_name_argument
+@name_argument
 @click.option(
     "--to",
     "destination",
@@ -395,7 +390,7 @@ def _check_return(topics: Sequence[str], *, since_promotion: bool, replace: bool
     "--replace", is_flag=True, help="Reconfigure an existing loader, keeping its position."
 )
 @click.option("--wait", is_flag=True, help="Wait until the existing records are loaded.")
-@_worker_option
+@worker_option
 def load(
     name: str,
     *,
@@ -431,7 +426,7 @@ def load(
 
 
 @connect.command
-@_name_argument
+@name_argument
 @click.option(
     "--table",
     "tables",
@@ -440,7 +435,7 @@ def load(
     help="Copy only this table, or those that match a regular expression; can be repeated.",
 )
 @click.option("--no-wait", is_flag=True, help="Exit as soon as the snapshot has started.")
-@_worker_option
+@worker_option
 def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) -> None:
     """Copy tables again, and delete the keys of rows that are gone.
 
@@ -453,7 +448,7 @@ def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) ->
 
 
 @connect.command
-@_name_argument
+@name_argument
 @click.option(
     "--topic", "topics", metavar="NAME", multiple=True, help="Only this topic; can be repeated."
 )
@@ -469,7 +464,7 @@ def snapshot(name: str, *, tables: Sequence[str], no_wait: bool, worker: str) ->
     show_default=True,
     help="Fail after this long.",
 )
-@_worker_option
+@worker_option
 def wait(
     name: str, *, topics: Sequence[str], groups: Sequence[str], timeout_s: float, worker: str
 ) -> None:
@@ -486,7 +481,7 @@ def wait(
 
 @connect.command(name="list")
 @json_option
-@_worker_option
+@worker_option
 def list_(*, as_json: bool, worker: str) -> None:
     """List connectors with their state, tasks, problems and snapshot.
 
@@ -498,9 +493,9 @@ def list_(*, as_json: bool, worker: str) -> None:
 
 
 @connect.command
-@_name_argument
+@name_argument
 @json_option
-@_worker_option
+@worker_option
 def describe(name: str, *, as_json: bool, worker: str) -> None:
     """Show a connector's tasks, failures and settings."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
@@ -509,8 +504,8 @@ def describe(name: str, *, as_json: bool, worker: str) -> None:
 
 
 @connect.command
-@_name_argument
-@_worker_option
+@name_argument
+@worker_option
 def pause(name: str, *, worker: str) -> None:
     """Pause a connector.
 
@@ -522,18 +517,21 @@ def pause(name: str, *, worker: str) -> None:
 
 
 @connect.command
-@_name_argument
-@_worker_option
+@name_argument
+@worker_option
 def resume(name: str, *, worker: str) -> None:
-    """Resume a paused connector."""
+    """Resume a paused connector.
+
+    A loader's table that has stopped because most records fail continues, and sets them aside.
+    """
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
 
     work.resume(worker, name)
 
 
 @connect.command
-@_name_argument
-@_worker_option
+@name_argument
+@worker_option
 def restart(name: str, *, worker: str) -> None:
     """Restart a connector and its tasks now."""
     from ottla.cli.connect import run as work  # noqa: PLC0415 -- only what the command needs
@@ -542,7 +540,7 @@ def restart(name: str, *, worker: str) -> None:
 
 
 @connect.command
-@_name_argument
+@name_argument
 @click.option(
     "--keep-slot",
     is_flag=True,
@@ -550,7 +548,7 @@ def restart(name: str, *, worker: str) -> None:
     "log.",
 )
 @yes_option
-@_worker_option
+@worker_option
 def remove(name: str, *, keep_slot: bool, yes: bool, worker: str) -> None:
     """Remove a connector, but not its topics.
 

@@ -20,11 +20,15 @@ from ottla.connect.reports import report
 from ottla.connect.secrets import secrets_directory, values_in
 from ottla.connect.tasks import RUNNING
 from ottla.connect.worker_client import WorkerClient
-from ottla.model.wording import named
+from ottla.model import replacing
+from ottla.model.wording import counted, named
 
 _LOOK_EVERY_S: Final = 1.0
 _STANDSTILL_MAX_S: Final = 20.0
 """Long enough for a few retries."""
+
+_COPYING_MAX_S: Final = 60.0
+"""A table without a key may be copied again all the time."""
 
 _CONTINUES: Final = "loading continues whenever that is possible"
 
@@ -72,20 +76,35 @@ def add_loader(
     if wait:
         if connector := config.get(loaders.CONNECTOR):
             await_end(url, connector)
-        _await_loaded(url, name)
+        with explained():
+            letters = await_loaded(url, name).dead_letters
+        print(f"{name} has loaded its topics, and follows their changes")
+        if letters:
+            say(
+                f"warning: it has {counted(letters, 'dead letter')}; 'ottla connect dead-letters "
+                f"{name}' lists them"
+            )
 
 
-def _await_loaded(url: str, name: str) -> None:
-    """Wait for the records that the topics have now."""
+def await_loaded(url: str, name: str, topic: str = "") -> loaders.Loads:
+    """Wait for the records that the loader's topics have now, or only those of one."""
     client = WorkerClient(url)
     ends: dict[str, int] = {}
-    ran_at_s = time.monotonic()
+    copying: list[str] = []
+    is_first = True
+    ran_at_s = loaded_at_s = time.monotonic()
     try:
-        with explained(), _Line() as line:
+        with _Line() as line:
             while True:
                 try:
-                    standstill = _standstill(client, name)
-                    if not (ends := client.unloaded(name, ends)) and not standstill:
+                    unloaded = client.unloaded(name, ends).items() if ends or is_first else ()
+                    is_first = False
+                    ends = {it: end for it, end in unloaded if topic in {"", _topic_of(it)}}
+                    loads, standstill = _state(client, name, topic)
+                    copying = [each for each in loads.copying if topic in {"", each}]
+                    loaded_at_s = time.monotonic() if ends else loaded_at_s
+                    is_copying = copying and time.monotonic() - loaded_at_s < _COPYING_MAX_S
+                    if not (ends or is_copying or standstill):
                         break
                 except ClusterUnavailableError as error:
                     standstill = str(error)
@@ -93,19 +112,26 @@ def _await_loaded(url: str, name: str) -> None:
                     ran_at_s = time.monotonic()
                 elif time.monotonic() - ran_at_s > _STANDSTILL_MAX_S:
                     raise ConnectError(standstill)
-                topics = sorted({each.rpartition("-")[0] for each in ends})
+                topics = sorted({*map(_topic_of, ends), *copying})
                 line.update(escape(printable(standstill or f"loading {named(topics)}")))
                 time.sleep(_LOOK_EVERY_S)
     except KeyboardInterrupt:
         say(_CONTINUES)
         raise
-    print(f"{name} has loaded its topics, and follows their changes")
+    return loads
 
 
-def _standstill(client: WorkerClient, name: str) -> str:
-    """Return why the loader cannot catch up; nothing if it can."""
+def _topic_of(partition: str) -> str:
+    return partition.rpartition("-")[0]
+
+
+def _state(client: WorkerClient, name: str, topic: str) -> tuple[loaders.Loads, str]:
+    """Return a loader's state, and why it cannot catch up, if it cannot."""
     found = report(client, client.status(name), secrets_directory(os.environ))
+    loads = found.loads or loaders.Loads()
+    stopped = {it: why for it, why in loads.stopped.items() if topic in {"", it}}
+    found = replacing.replace(found, loads=replacing.replace(loads, stopped=stopped))
     problems = [text for kind, text in problems_of(found).items() if kind in FAILURES]
     if not problems and found.status.state != RUNNING:
         problems = [f"is {found.status.state.lower()}"]
-    return f"{name} {problems[0]}" if problems else ""
+    return loads, f"{name} {problems[0]}" if problems else ""

@@ -20,7 +20,7 @@ from ottla.connect import loaders, mirror, postgres, secrets
 from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
 from ottla.connect.masks import with_earlier_masks
 from ottla.connect.plugin import PACKAGE
-from ottla.connect.problems import all_warnings
+from ottla.connect.problems import all_warnings, progress_of, state_of
 from ottla.connect.reports import Report, all_reports, report
 from ottla.connect.secrets import secrets_directory
 from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
@@ -269,7 +269,7 @@ def list_(url: str, *, as_json: bool) -> None:
         print_json([_as_document(each) for each in reports])
         return
     columns = ["connector", "kind", "state", "tasks", "why"]
-    if any(each.snapshot for each in reports):
+    if any(map(progress_of, reports)):
         columns.append("snapshot")
     print_table(columns, [_row(each)[: len(columns)] for each in reports])
 
@@ -278,8 +278,8 @@ def _row(found: Report) -> tuple[object, ...]:
     status = found.status
     warnings = (f"warning: {each}" for each in all_warnings(found))
     why = "; ".join(filter(None, (status.reason, *warnings)))
-    snapshot = str(found.snapshot or "")
-    return status.name, status.kind, status.state.lower(), len(status.tasks), why, snapshot
+    state = state_of(found).lower()
+    return status.name, status.kind, state, len(status.tasks), why, progress_of(found)
 
 
 def describe(url: str, name: str, *, as_json: bool) -> None:
@@ -291,11 +291,11 @@ def describe(url: str, name: str, *, as_json: bool) -> None:
         print_json({**_as_document(found), "config": found.config})
         return
     status = found.status
-    facts: dict[str, object] = {"connector": name, "state": status.state.lower()}
+    facts: dict[str, object] = {"connector": name, "state": state_of(found).lower()}
     if status.state == FAILED:
         facts["why"] = f"{status.reason}; {_IS_RESTARTED}"
-    if found.snapshot is not None:
-        facts["snapshot"] = str(found.snapshot)
+    if progress := progress_of(found):
+        facts["snapshot"] = progress
     if found.slot is not None and found.slot.retained_bytes is not None:
         facts["retained WAL"] = as_size(found.slot.retained_bytes)
     for number, warning in enumerate(all_warnings(found), 1):
@@ -319,9 +319,12 @@ def resume(url: str, name: str) -> None:
     """Resume a connector."""
     with explained():
         client = WorkerClient(url)
-        client.status(name)
+        was_running = client.status(name).state == RUNNING
         client.resume(name)
-    print(f"{name} is resumed")
+        is_loader = was_running and loaders.is_loader(client.config(name))
+        topics = client.resume_tables(name) if is_loader else []
+    set_aside = f", and sets aside the records of {named(topics)} that fail" if topics else ""
+    print(f"{name} is resumed{set_aside}")
 
 
 def restart(url: str, name: str) -> None:
@@ -427,12 +430,14 @@ def _as_document(found: Report) -> dict[str, object]:
     return {
         "name": status.name,
         "kind": status.kind,
-        "state": status.state,
+        "state": state_of(found),
         "reason": status.reason,
         "warnings": all_warnings(found),
         "snapshot": msgspec.to_builtins(found.snapshot),
         "slot": msgspec.to_builtins(found.slot),
         "stopped": found.loads.stopped if found.loads else {},
+        "copying": found.loads.copying if found.loads else [],
+        "dead_letters": found.loads.dead_letters if found.loads else 0,
         "tasks": [_task_document(task) for task in status.tasks],
     }
 

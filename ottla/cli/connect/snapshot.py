@@ -34,6 +34,20 @@ class _Line(StatusLine):
 
 def request(url: str, name: str, tables: Sequence[str], *, wait: bool) -> None:
     """Have a connector copy these tables again, or all of them."""
+    _start(url, name, tables)
+    if wait:
+        await_end(url, name)
+    else:
+        print(f"{name} has started the snapshot; 'ottla connect list' shows its progress")
+
+
+def take(url: str, name: str, tables: Sequence[str]) -> None:
+    """Have a connector copy these tables again, and wait for that without printing a result."""
+    _start(url, name, tables)
+    _follow(WorkerClient(url), name, lambda now: now.is_finished)
+
+
+def _start(url: str, name: str, tables: Sequence[str]) -> None:
     client, request_id = WorkerClient(url), uuid.uuid4().hex
     with explained():
         config = client.config(name)
@@ -43,7 +57,7 @@ def request(url: str, name: str, tables: Sequence[str], *, wait: bool) -> None:
                 "added, or replaced, with --from postgres://... takes snapshots"
             )
         found = report(client, client.status(name), secrets_directory(os.environ))
-        if standstill := _standstill(found.status):
+        if standstill := standstill_of(found.status):
             raise ConnectError(f"{standstill}; a snapshot needs a running connector")
         latest = snapshot_in(client.offsets(name))
         if latest is not None and latest.is_initial and not latest.is_finished:
@@ -65,10 +79,6 @@ def request(url: str, name: str, tables: Sequence[str], *, wait: bool) -> None:
             return now.request == request_id
 
         _follow(client, name, is_accepted)
-    if wait:
-        await_end(url, name)
-    else:
-        print(f"{name} has started the snapshot; 'ottla connect list' shows its progress")
 
 
 def await_end(url: str, name: str) -> None:
@@ -121,13 +131,14 @@ def _look(client: WorkerClient, name: str) -> tuple[Snapshot | None, str]:
         raise
     except ConnectError as error:
         return None, str(error)
-    standstill = _standstill(found.status) or (found.slot.error if found.slot else "")
+    standstill = standstill_of(found.status) or (found.slot.error if found.slot else "")
     if found.snapshot is None:
         return None, standstill or f"connector {name} reports no snapshot"
     return found.snapshot, standstill
 
 
-def _standstill(status: ConnectorStatus) -> str:
+def standstill_of(status: ConnectorStatus) -> str:
+    """Return why a connector does not run; nothing if it does."""
     if status.reason:
         return f"connector {status.name} has failed: {status.reason}"
     return "" if status.state == RUNNING else f"connector {status.name} is {status.state.lower()}"

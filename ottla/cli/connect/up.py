@@ -16,10 +16,13 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry
 
+from ottla.cli.connect.run import explained
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.metrics_port import serve_metrics
 from ottla.cli.output import print_json, say
+from ottla.client.profile import PROFILE_VARIABLE, Profile, client_files, load_profile
 from ottla.config.addresses import Address
+from ottla.connect.cluster_login import java_settings
 from ottla.connect.errors import ConnectError
 from ottla.connect.jars import cache_directory, install_jars
 from ottla.connect.java import find_java
@@ -28,13 +31,22 @@ from ottla.connect.metrics import ConnectMetrics
 from ottla.connect.plugin import build_plugin
 from ottla.connect.restarts import Failure, Restarts
 from ottla.connect.secrets import make_folder, redact, secrets_directory, stored_values, values_in
-from ottla.connect.worker import WorkerPlan, WorkerProcess, command, write_properties
+from ottla.connect.worker import (
+    WorkerPlan,
+    WorkerProcess,
+    command,
+    for_all_clients,
+    write_properties,
+)
 from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
 from ottla.model.limits import CONNECT_START_TIMEOUT_MS
 from ottla.model.replacing import replace
 from ottla.runtime.backoff import Backoff
 from ottla.runtime.child_process import describe_exit
 from ottla.runtime.process_clock import ProcessClock
+
+KAFKA_DEFAULT: Final = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
+"""The Kafka ports of the brokers that ``ottla up`` starts: one that lives is enough."""
 
 _LOOK_EVERY_S: Final = 1.0
 _BROKER_TIMEOUT_S: Final = 3.0
@@ -47,7 +59,8 @@ _PAUSE_MAX_MS: Final = 30_000
 class Wanted:
     """The options of the command line."""
 
-    kafka: str
+    kafka: str | None
+    profile: str | None
     certificates: Path | None
     host: str
     port: int
@@ -62,17 +75,17 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
 
     Raises :exc:`CommandError` if it cannot start.
     """
+    kafka, connection = _cluster_of(wanted)
     plan = WorkerPlan(
-        kafka=wanted.kafka,
+        kafka=kafka,
         host=wanted.host,
         port=wanted.port,
         secrets=secrets_directory(os.environ),
-        certificates=wanted.certificates,
-        settings=wanted.settings,
+        settings=connection | dict(wanted.settings),
     )
     try:
         java = find_java(os.environ)
-        _check_brokers(wanted.kafka)
+        _check_brokers(kafka)
         _check_port(wanted.host, wanted.port)
         make_folder(secrets_directory(os.environ))  # a worker does not start without
         jars = install_jars(cache_directory(os.environ), os.environ, say=say)
@@ -91,6 +104,25 @@ def run(wanted: Wanted, *, as_json: bool) -> int:
         properties.write_text(write_properties(plan.properties(jars)))
         start = command(java, jars, properties, heap=wanted.heap, log_level=wanted.log_level)
         return _Keeper(plan, start, as_json=as_json).run()
+
+
+def _cluster_of(wanted: Wanted) -> tuple[str, dict[str, str]]:
+    """Return the brokers' addresses, and the worker's settings for logging in there.
+
+    A login in the options is complete, so the profile's is then not used.
+    """
+    values = dict(load_profile(wanted.profile).values)
+    if wanted.kafka is not None:
+        values["kafka_bootstrap_servers"] = wanted.kafka
+    elif "bootstrap_servers" not in values or not (wanted.profile or os.getenv(PROFILE_VARIABLE)):
+        values.setdefault("kafka_bootstrap_servers", KAFKA_DEFAULT)
+    kafka = Profile(values).librdkafka()["bootstrap.servers"]
+    if wanted.certificates is not None:
+        values = {"kafka_bootstrap_servers": kafka, **client_files(wanted.certificates)}
+    elif "security.protocol" in wanted.settings:
+        return kafka, {}
+    with explained():
+        return kafka, for_all_clients(java_settings(Profile(values).librdkafka()))
 
 
 class _Keeper:

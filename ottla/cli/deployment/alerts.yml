@@ -170,6 +170,14 @@ groups:
         annotations:
           summary: "Records of a queue were rejected or used up their attempts."
           description: "See `ottla queue dead-letters QUEUE`; fix the cause, and resend them (docs/queues.md#retries-and-dead-letters)."
+      - alert: OttlaApplicationDeadLetters
+        expr: '(sum by (job, group) (label_replace((ottla_produced_records_total{job=~"ottla.*", topic=~"dlq[.].*", topic!~".*[.]resolved"} unless ottla_produced_records_total{job=~"ottla.*", topic=~"dlq[.].*", topic!~".*[.]resolved"} offset 5m) or increase(ottla_produced_records_total{job=~"ottla.*", topic=~"dlq[.].*", topic!~".*[.]resolved"}[5m]), "group", "$1", "topic", "dlq[.](.*)")) unless on (job, group) ottla_share_dead_letters_total{job=~"ottla.*"}) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A stream application or a consumer has set records aside (docs/streams.md#bad-records)."
+          description: "See `ottla queue dead-letters GROUP`; fix the cause, and resend or discard them."
       - alert: OttlaDeadLettersStuck
         expr: 'sum by (job, group) (ottla_share_records{job=~"ottla.*", state="archiving"}) > 0'
         for: 5m
@@ -354,6 +362,14 @@ groups:
         annotations:
           summary: "A connector cannot follow a table (docs/connect.md#migrations), so its topic differs."
           description: "`ottla connect list` gives the reason and the remedy."
+      - alert: OttlaLoaderDeadLetters
+        expr: 'max by (job, connector) (ottla_connect_dead_letters{job=~"connect-ottla.*"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A loader has set records aside (docs/warehouse.md#bad-records), so its tables lack them."
+          description: "See `ottla connect dead-letters NAME`; fix the cause, and resend or discard them."
       - alert: OttlaConnectorRetainsWal
         expr: 'max by (job, connector) (ottla_connect_is_retaining_too_much_wal{job=~"connect-ottla.*"}) > 0'
         for: 10m

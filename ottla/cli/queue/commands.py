@@ -10,9 +10,12 @@ import click
 from ottla.cli.arguments import AtTime, Beginning, End, parse_settings
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import (
+    all_letters_option,
     json_option,
+    letter_ids,
     max_size_option,
     replication_factor_option,
+    selected_letters,
     to_offset_option,
     to_timestamp_option,
     yes_option,
@@ -31,8 +34,6 @@ _config_option = click.option(
     help="Setting of the queue's group or topic, e.g. share.delivery.count.limit=3; can be "
     "repeated.",
 )
-_ids_argument = click.argument("ids", metavar="[ID]...", nargs=-1)
-_all_option = click.option("--all", "wants_all", is_flag=True, help="Select all dead letters.")
 
 
 @click.group
@@ -40,7 +41,8 @@ def queue() -> None:
     """Manage queues, their jobs and their dead letters.
 
     A queue NAME is the topic NAME, the share group NAME, and the topic dlq.NAME. These commands
-    also apply to the share groups that Kafka's clients create.
+    also apply to the share groups that Kafka's clients create. Those for dead letters also take the
+    consumer group of a stream application.
     """
 
 
@@ -134,7 +136,7 @@ def alter(
 
 @queue.command
 @click.argument("name")
-@_ids_argument
+@letter_ids
 @click.option(
     "--max",
     "limit",
@@ -178,8 +180,8 @@ def dead_letters(
 
 @queue.command
 @click.argument("name")
-@_ids_argument
-@_all_option
+@letter_ids
+@all_letters_option
 @yes_option
 @json_option
 @connection_options
@@ -197,7 +199,7 @@ def resend(
     Each letter is sent once, even if the command is interrupted and repeated. If other groups read
     the topic, the command prints a warning and, at a terminal, asks first.
     """
-    selected = _selected(ids, wants_all=wants_all)
+    selected = selected_letters(ids, wants_all=wants_all)
     from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
 
     letters.resend(connection, name, selected, yes=yes, as_json=as_json)
@@ -205,8 +207,8 @@ def resend(
 
 @queue.command
 @click.argument("name")
-@_ids_argument
-@_all_option
+@letter_ids
+@all_letters_option
 @yes_option
 @json_option
 @connection_options
@@ -220,7 +222,7 @@ def discard(
     connection: Connection,
 ) -> None:
     """Discard dead letters, after confirmation."""
-    selected = _selected(ids, wants_all=wants_all)
+    selected = selected_letters(ids, wants_all=wants_all)
     from ottla.cli.queue import letters  # noqa: PLC0415 -- brings gRPC along
 
     letters.discard(connection, name, selected, yes=yes, as_json=as_json)
@@ -332,12 +334,6 @@ def purge(name: str, *, yes: bool, as_json: bool, connection: Connection) -> Non
     from ottla.cli.queue import jobs as work  # noqa: PLC0415 -- brings gRPC along
 
     work.purge(connection, name, yes=yes, as_json=as_json)
-
-
-def _selected(ids: Sequence[str], *, wants_all: bool) -> Sequence[str] | None:
-    if bool(ids) == wants_all:
-        raise click.UsageError("specify either the IDs of dead letters or --all")
-    return ids or None
 
 
 @queue.command

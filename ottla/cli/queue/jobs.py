@@ -12,9 +12,17 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_facts, print_json, print_table, printable, say
+from ottla.cli.output import (
+    CELL_CHARACTERS_MAX,
+    cell_of,
+    print_facts,
+    print_json,
+    print_table,
+    printable,
+    say,
+)
 from ottla.cli.previewed_topics import PreviewedTopics
-from ottla.cli.queue.letters import CELL_CHARACTERS_MAX, as_document, cell_of
+from ottla.cli.queue.letters import as_document
 from ottla.cli.records.decoding import Decoding
 from ottla.client.admin import purging
 from ottla.client.admin.admin import Admin

@@ -12,7 +12,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.output import print_json, print_table, printable, say
+from ottla.cli.output import CELL_CHARACTERS_MAX, cell_of, print_json, print_table, printable, say
 from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.record_json import encode_fields
@@ -22,11 +22,10 @@ from ottla.client.admin.job_calls import task_call_of
 from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
-from ottla.client.admin.queue_state import letters_of
+from ottla.client.admin.queue_state import letters_of, topics_read
 from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord, has_frames
 from ottla.model.wording import counted, duration
 
-CELL_CHARACTERS_MAX: Final = 200
 REASONS_SHOWN: Final = 10
 
 
@@ -71,7 +70,7 @@ def resend(
     """Ask if other groups would get them too, and resend dead letters."""
 
     async def warnings(admin: Admin) -> list[str]:
-        return await resend_warnings(admin, name, (await admin.describe_queue(name)).topics)
+        return await resend_warnings(admin, name, await topics_read(admin, letters))
 
     letters = with_admin(connection, lambda admin: letters_of(admin, name))
     previewed = PreviewedTopics(connection, [letters.name])
@@ -131,12 +130,6 @@ def _row(letter: DeadLetter, decoded: DecodedRecord) -> tuple[object, ...]:
 
 def _json_of(part: Decoded | None) -> bytes | None:
     return None if part is None else part.json
-
-
-def cell_of(text: str) -> str:
-    """Return a user's text as a cell of a table: escaped and shortened."""
-    text = printable(text)
-    return text if len(text) <= CELL_CHARACTERS_MAX else f"{text[:CELL_CHARACTERS_MAX]}…"
 
 
 def as_document(job: DeadLetter | JobDescription, decoded: DecodedRecord) -> dict[str, object]:

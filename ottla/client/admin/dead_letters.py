@@ -39,6 +39,7 @@ from ottla.client.result_records import UNLIMITED_RECORDS_KEPT_MS, Ending, Resul
 from ottla.client.settings import connection_options
 from ottla.erasing.origins import Origin
 from ottla.model import dead_letters as names
+from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
@@ -86,6 +87,7 @@ _UNADDRESSED_MAX: Final = 100
 _TURN_DELAY_MS: Final = 500
 _POLL_INTERVAL_MS: Final = 10
 _DIGITS_MAX: Final = 18
+_ANY_END: Final = 2**63 - 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -297,9 +299,10 @@ class _Run:
     async def resolve_each(self, selected: OffsetSet, resend_to: Collection[str] | None) -> None:
         chunk: list[DeadLetter] = []
         size_bytes = 0
+        complete = self._of_consumer if self._topic.is_of_consumers else self._complete
         async with aclosing(letters_at(self._admin, self._topic, selected)) as letters:
             async for letter in letters:
-                ready = letter if resend_to is None else await self._complete(letter, resend_to)
+                ready = letter if resend_to is None else await complete(letter, resend_to)
                 if isinstance(ready, str):
                     self._tally.skipped[letter.id] = ready
                 else:
@@ -398,6 +401,34 @@ class _Run:
                 if await self._is_original(source, found.offset, letter.source_log):
                     return replace(letter, key=found.key, value=found.value, headers=found.headers)
         return f"it has no copy of the record, and the original in {letter.topic} was deleted"
+
+    async def _of_consumer(self, letter: DeadLetter, topics: Collection[str]) -> DeadLetter | str:
+        """A consumer may not be allowed to write to its topic, so only the original is trusted."""
+        gone = f"the original is no longer in {letter.topic}; produce the letter's record there"
+        if letter.offset is None or letter.partition is None:
+            return "it has a result of an application with state, not a record of a topic"
+        if letter.topic not in topics or letter.topic in INTERNAL_TOPICS:
+            return f"group {self._topic.group} does not read its topic {letter.topic!r}"
+        source, resource = (
+            TopicPartition(letter.topic, letter.partition),
+            ConfigResource.topic(letter.topic),
+        )
+        (policy,) = (await self._admin.describe_configs([resource], keys=["cleanup.policy"]))[
+            resource
+        ]
+        is_compacted = "compact" in policy.value
+        end = _ANY_END if is_compacted else letter.offset + 1
+        async with aclosing(read_records(self._admin, source, letter.offset, end)) as records:
+            found = await anext(records, None)
+            if found is None or (found.key, found.value) != (letter.key, letter.value):
+                return gone
+            async for later in records:
+                if later.key == found.key:
+                    return "a later record has replaced it in its compacted topic; discard it"
+        headers = [each for each in found.headers if each[0] != names.RESENT_FOR]
+        if not is_compacted:  # There, it is the only record of its key that will remain.
+            headers.append((names.RESENT_FOR, f"{letter.topic}/{self._topic.group}".encode()))
+        return replace(letter, headers=tuple(headers))
 
     async def _is_original(self, source: TopicPartition, offset: int, source_log: str) -> bool:
         """Return whether the record that was just read is the one that a letter was written for."""

@@ -41,6 +41,8 @@ class LetterTopic(NamedTuple):
 
     name: str
     group: str
+    is_of_consumers: bool = False
+    """Whether the members of a consumer group write the letters, and not the brokers."""
 
     @property
     def is_own(self) -> bool:

@@ -27,6 +27,7 @@ from ottla.client.admin.queue_creation import (
     QUEUE_MARKERS,
     is_group_setting,
     own_configs,
+    topic_exists,
 )
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import (
@@ -295,12 +296,24 @@ async def letters_of(admin: ShareGroupAdmin, name: str) -> LetterTopic:
     """Return a group's dead-letter topic; raises :exc:`InvalidRequestError` if it has none."""
     topic = (await own_configs(admin, ConfigResource.group(name))).get(DEAD_LETTER_TOPIC)
     if not topic:
-        await _find(admin, name)
+        try:
+            await _find(admin, name)
+        except GroupIdNotFoundError:
+            if await topic_exists(admin, DEAD_LETTER_PREFIX + name):
+                return LetterTopic(DEAD_LETTER_PREFIX + name, name, is_of_consumers=True)
+            raise
         raise InvalidRequestError(
             f"share group {name} has no dead-letter topic, so it drops failed records; set "
             f"{DEAD_LETTER_TOPIC} to keep them"
         )
     return LetterTopic(topic, name)
+
+
+async def topics_read(admin: ShareGroupAdmin, letters: LetterTopic) -> list[str]:
+    """Return the topics to which a group's dead letters may be resent."""
+    if letters.is_of_consumers:
+        return sorted({each.topic for each in await admin.group_offsets(letters.group)})
+    return (await describe_queue(admin, letters.group)).topics
 
 
 def purge_summary(queue: QueueDescription) -> str:

@@ -71,9 +71,9 @@ class QueueAdmin(ShareGroupAdmin):
         groups that read the topic also receive the new records. Arguments and errors: as for
         :meth:`dead_letters`, and ProducerFencedError if concurrent calls hold it up for minutes.
         """
-        queue = await queue_state.describe_queue(self, name)
         letters = await queue_state.letters_of(self, name)
-        return await dead_letters.resolve(self, letters, ids, resend_to=queue.topics)
+        topics = await queue_state.topics_read(self, letters)
+        return await dead_letters.resolve(self, letters, ids, resend_to=topics)
 
     async def discard_dead_letters(self, name: str, ids: Iterable[str] | None = None) -> Resolution:
         """Discard dead letters; by default, all. Errors: as for :meth:`resend_dead_letters`."""
