@@ -23,6 +23,8 @@ class Payments(Feature):
         self._officer = self.site.enter_context(Admin(profile=self.site.profile(OFFICER)))
         self._compression = self.chance.choice(["gzip", "snappy", "lz4", "zstd"])
         self._markers, self._restored = set(), set()
+        self.unstorable = set()
+        """The markers of the payments that PostgreSQL rejects."""
         self._sources = {}
         """For each restored topic's id, that of the topic in its backup."""
 
@@ -32,6 +34,9 @@ class Payments(Feature):
             for partition in (0, 1):
                 self._markers.add(marker := self.model.mark(customer))
                 payment = {"payer": {"email": email_of(customer)}, "note": marker, "pad": "." * 99}
+                if self.chance.random() < 0.2:
+                    payment["pad"] = "\0"
+                    self.unstorable.add(marker)
                 key = str(self.chance.randrange(9))  # not a customer's id, but equal to one
                 sent.append(producer.send(TOPIC, payment, key=key, partition=partition))
         for each in sent:

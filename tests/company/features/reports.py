@@ -1,4 +1,4 @@
-"""A second loader writes one row per payment. It stops when their topic is recreated."""
+"""A second loader writes a row or a dead letter per payment, until their topic is recreated."""
 
 from tests.company.feature import Feature, absence, step
 from tests.company.features.payments import TOPIC
@@ -44,7 +44,10 @@ class Reports(Feature):
         self.company.await_none(self._compare)
 
     def _compare(self):
-        expected = self.model.kept(self.company.features["payments"].contents()[TOPIC])
-        return compare(
-            f"the warehouse's table {TOPIC}", self._warehouse.column(TOPIC, "note"), expected
-        )
+        payments = self.company.features["payments"]
+        expected = self.model.kept(payments.contents()[TOPIC])
+        rows = self._warehouse.column(TOPIC, "note")
+        yield from compare(f"the warehouse's table {TOPIC}", rows, expected - payments.unstorable)
+        note = "substring(encode(value, 'escape') FROM 'note\":\"(.*?)\"')"
+        letters = self._warehouse.column("ottla.dead_letters", note)
+        yield from compare("the loader's dead letters", letters, expected & payments.unstorable)

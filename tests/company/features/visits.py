@@ -35,6 +35,7 @@ class Visits(Feature):
                 f"{own},delete,alter-configs topic {each}__{GROUP}*"
                 for each in ("changelog", "repartition", "unmatched", "late", "watermarks")
             ),
+            f"create,write topic dlq.{GROUP}",
             "read topic connect-tables",
             f"read group {GROUP}",
             f"write transactional-id {GROUP}*",
@@ -42,6 +43,7 @@ class Visits(Feature):
         for each in (CLICKS, VISITS):
             self.site.create_topic(each)
         self._matched, self._unmatched, self._is_running = set(), set(), True
+        self._undecodable = 0
         self._program = Program(self.site, GROUP, _PYTHON, "-m", "tests.company.programs.visits")
         self._program.start()
 
@@ -50,6 +52,9 @@ class Visits(Feature):
             self._click(each, each, self._matched)
             if self.chance.random() < 0.3:  # The customer had not logged in.
                 self._click(each, None, self._unmatched)
+        if self.chance.random() < 0.3:
+            self._undecodable += 1
+            self.company.producer().send_and_wait(CLICKS, b"not JSON")
 
     def after_erasure(self, customer):
         self._click(customer, customer, self._unmatched)
@@ -97,6 +102,12 @@ class Visits(Feature):
         exists = UNMATCHED in self.site.admin.list_topics()
         seen = markers_in([each.value for each in self.site.read(UNMATCHED)] if exists else [])
         yield from compare(UNMATCHED, seen, self.model.kept(self._unmatched))
+        if (count := self._letters()) != self._undecodable:
+            yield f"{GROUP} has {count} dead letters, not {self._undecodable}"
+
+    def _letters(self):
+        exists = f"dlq.{GROUP}" in self.site.admin.list_topics()
+        return len(self.site.admin.dead_letters(GROUP)) if exists else 0
 
     def contents(self):
         return {CLICKS: self._matched | self._unmatched}

@@ -1,5 +1,6 @@
 """PostgreSQL is the source of the tables, and a loader copies them into a warehouse."""
 
+import json
 import os
 import re
 import signal
@@ -14,20 +15,13 @@ from tests.commands import OTTLA, run_ottla
 from tests.company.feature import Feature, absence, step
 from tests.company.model import FaultError, compare, markers_in
 from tests.company.site import Program
-from tests.soak.deployment import PASSWORD
 from tests.table_migrations.site import Database, program
 
 WORKER, CONNECTOR, LOADER = "connect", "shop", "shop-load"
 _TABLES = """
 CREATE TABLE customers (id int PRIMARY KEY, email text, note text);
-CREATE TABLE orders (id int PRIMARY KEY, customer_id int, note text)
-"""
-_LOGIN = """security.protocol=SASL_SSL
-ssl.truststore.type=PEM
-ssl.truststore.location={}
-sasl.mechanism=SCRAM-SHA-256
-sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-username="{}" password="{}";
+CREATE TABLE orders (id int PRIMARY KEY, customer_id int, note text);
+CREATE TABLE audit (customer_id int, note text)
 """
 
 
@@ -47,21 +41,21 @@ class Warehouse(Feature):
             "describe-configs cluster",
         )
         self._start_worker()
-        self._source, self.database = Database(self.site), Database(self.site)
-        self._source.sql(_TABLES)
+        self.source, self.database = Database(self.site), Database(self.site)
+        self.source.sql(_TABLES)
         self._dump = None
         self.company.await_none(self._worker_is_starting)
-        addresses = ["--from", self._source.address, "--to", self.database.address]
+        addresses = ["--from", self.source.address, "--to", self.database.address]
         partitions = "--set=topic.creation.default.partitions=2"
         self.connect("add", CONNECTOR, *addresses, partitions, "--wait")
 
     def put_row(self, table, row):
         changes = ", ".join(f"{name} = excluded.{name}" for name in row)
         insertion = f"INSERT INTO {table} ({', '.join(row)}) VALUES (%s, %s, %s)"
-        self._source.sql(f"{insertion} ON CONFLICT (id) DO UPDATE SET {changes}", [*row.values()])
+        self.source.sql(f"{insertion} ON CONFLICT (id) DO UPDATE SET {changes}", [*row.values()])
 
     def delete_row(self, table, key):
-        self._source.sql(f"DELETE FROM {table} WHERE id = %s", [key])
+        self.source.sql(f"DELETE FROM {table} WHERE id = %s", [key])
 
     def before_erasure(self, customer):
         """The dump is older than every customer's erasure."""
@@ -98,6 +92,17 @@ class Warehouse(Feature):
             seen = self.column(name, "note")
             yield from compare(f"the warehouse's table {name}", seen, tables.expected(name))
 
+    def finish(self):
+        """The source still has some erased rows. The copy lacks them, also after a repair."""
+        words = ("connect", "verify", LOADER, "--table=orders", "--repair", "--json")
+        done = run_ottla(*words, status=None, env=self._worker.environment)
+        (table,) = json.loads(done.stdout)["tables"]
+        found = {f"{x['kind']} {x['key']['id']}" for x in table["outcome"]["differences"]}
+        orders = self.company.features["tables"].rows["orders"].values()
+        erased = {f"missing {each['id']}" for each in orders if each["note"] in self.model.erased}
+        if faults := [*compare("the comparison", found, erased), *self.differences()]:
+            raise FaultError("\n".join(faults))
+
     def column(self, table, name):
         """Return the markers in a column."""
         try:
@@ -107,6 +112,8 @@ class Warehouse(Feature):
 
     def places(self):
         yield "the warehouse", markers_in(self._dumped())
+        letters = self.database.sql("SELECT key, value FROM ottla.dead_letters").fetchall()
+        yield "the loaders' dead letters", markers_in(letters)  # A dump has them in hexadecimal.
         yield "the worker's log", markers_in(self._worker.log.read_bytes())
 
     def _erased_rows(self):
@@ -118,16 +125,13 @@ class Warehouse(Feature):
         return subprocess.check_output([program("pg_dump"), *options, self.database.address])
 
     def _start_worker(self):
-        port, login = free_port(), self.site.folder / "worker.properties"
-        login.write_text(_LOGIN.format(self.site.authority, WORKER, PASSWORD))
+        port = free_port()
         self._worker = Program(
             self.site,
             WORKER,
-            *(*OTTLA, "connect", "up", "--port", port, "--config", login, "--json"),
+            *(*OTTLA, "connect", "up", "--port", port, "--json"),
             *("--heap", "400m"),
             JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",  # for a short life
-            OTTLA_BOOTSTRAP=self.site.cluster.bootstrap,
-            OTTLA_KAFKA_BOOTSTRAP=self.site.cluster.kafka_bootstrap,
             OTTLA_CONNECT_WORKER=f"http://127.0.0.1:{port}",
         )
         self._worker.start()
