@@ -21,6 +21,7 @@ CLASS: Final = f"{PACKAGE}.Loader"
 REGISTRY: Final = "ottla.schema.registry.url"
 CONNECTOR: Final = "ottla.source.connector"
 
+_DATABASE: Final = "database."
 _SCHEMA: Final = "ottla.schema"
 _KEY: Final = "ottla.key"
 _BYTES: Final = "org.apache.kafka.connect.converters.ByteArrayConverter"
@@ -94,10 +95,11 @@ class DeadLetter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def libpq_parameters(config: Mapping[str, str]) -> dict[str, str]:
-    """Return how a connector or a loader reaches its database, without what only Java knows."""
-    names = ("hostname", "port", "user", "dbname", "password", *postgres.TLS_OPTIONS)
-    given = {name: config.get(f"database.{name}") for name in names}
-    return {name.replace("hostname", "host"): value for name, value in given.items() if value}
+    """Return how a loader or a connector reaches its database, without what only Debezium knows."""
+    known = {"hostname", "port", "user", "dbname", "password", *postgres.TLS_OPTIONS}
+    given = {k.removeprefix(_DATABASE): v for k, v in config.items() if k.startswith(_DATABASE)}
+    names = given.keys() if is_loader(config) else given.keys() & known
+    return {name.replace("hostname", "host"): given[name] for name in names}
 
 
 def is_loader(config: Mapping[str, str]) -> bool:
@@ -120,7 +122,7 @@ def destination_config(
     optional = {_SCHEMA: schema, _KEY: ",".join(key), REGISTRY: registry}
     return {
         **_DEFAULTS,
-        **{name: value for name, value in source.items() if name.startswith("database.")},
+        **{name: value for name, value in source.items() if name.startswith(_DATABASE)},
         **{name: value for name, value in optional.items() if value},
     }
 

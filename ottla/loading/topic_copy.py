@@ -150,16 +150,20 @@ class TopicCopy:
         if entry.table is None:
             self._commit(records, None, [], undecodable)
             return
-        table = read_table(self.connection, entry.table)
+        table = self._read_table(entry.table)
         changes, misfits = self._changes(table, entry.shape, rows)
         if not misfits:
             with suppress(RowRejectedError), rejecting_rows():
                 self._commit(records, table, changes, undecodable)
                 return
         if self._grow(table, entry.shape, rows):
-            table = read_table(self.connection, entry.table)
+            table = self._read_table(entry.table)
             changes, misfits = self._changes(table, entry.shape, rows)
         self._commit(records, table, changes, undecodable | misfits)
+
+    def _read_table(self, name: str) -> Table:
+        with self.connection.transaction():  # whose settings keep the query from being compiled
+            return read_table(self.connection, name)
 
     def _decoded(self, records: Sequence[Record], reasons: _Reasons) -> list[Row]:
         rows = []

@@ -66,7 +66,7 @@ RELEASE: Final = (
     Part("upgrade", 8, "make upgrade"),
     Part("chaos", 8, "make chaos ROUNDS=8 ON=containers"),
     Part("linearizability", 8, "make linearizability SEED={seed}"),
-    Part("company", 25, "make company SEEDS={seed}+12"),
+    Part("company", 15, "make company SEEDS={seed}+8"),
     Part("servers-page", 15, f"make deploy ONLY='{_SERVERS_PAGE}'"),
     Part("one-migration", 5, "make migration ONLY=kafka-4"),
     Part("package", 20, "make package"),

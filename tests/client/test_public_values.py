@@ -6,8 +6,8 @@ import pytest
 
 from ottla import client
 
-POSITIONAL = {"ConfigChange", "ConfigResource", "MoveGoal", "NewTopic", "RegisteredSchema"}
-"""Programs write most of these. The test of the latest release's surface keeps their order."""
+POSITIONAL = {"ConfigChange", "ConfigResource", "MoveGoal", "NewTopic"}
+"""Programs write these. The test of the latest release's surface keeps their order."""
 
 VALUES = [name for name in client.__all__ if dataclasses.is_dataclass(getattr(client, name))]
 

@@ -94,7 +94,7 @@ final class Loads {
         try (Database database = new Database(config)) {
             return !hasLetters(database) ? List.of() : database.rows("""
                 UPDATE ottla.loads SET is_resumed = true
-                WHERE loader = ? AND problem IS NOT NULL AND excess_failures > 0 RETURNING topic""", config.get("name"))
+                WHERE loader = ? AND problem LIKE '%ottla connect resume%' RETURNING topic""", config.get("name"))
                 .stream().map(row -> row[0]).toList();
         }
     }
