@@ -32,6 +32,8 @@ from ottla.streams.set_aside import WARN_EVERY_S, readable
 _log: Final = logging.getLogger(__name__)
 
 _REASON_CHARACTERS_MAX: Final = 1_000
+_ATTEMPTS_MAX: Final = 10
+_RETRY_DELAY_S: Final = 0.5
 _OF_THE_SYSTEM: Final = (IgnoreMessage, OttlaError, OSError)
 """These errors of a deserializer say nothing about its record."""
 
@@ -134,9 +136,10 @@ class DeadLetters:
 
     def _copy(self, message: Message, reason: str) -> None:
         topic = message.topic()
+        ids = self._retrying(partial(self._app._topic_manager.ids_of, [topic]))
         place = {
             names.TOPIC: topic,
-            names.TOPIC_ID: self._app._topic_manager.ids_of([topic]).get(topic, b"").hex(),
+            names.TOPIC_ID: ids.get(topic, b"").hex(),
             names.PARTITION: str(message.partition()),
             names.OFFSET: str(message.offset()),
             names.TIMESTAMP: str(message.timestamp()[1]),
@@ -152,7 +155,9 @@ class DeadLetters:
         place: Mapping[str, str],
         reason: str,
     ) -> None:
-        self._create_topic()
+        if not self._exists:
+            self._retrying(self._create_topic)
+            self._exists = True
         cause = reason[:_REASON_CHARACTERS_MAX].encode(errors="backslashreplace")
         stated = [*place.items(), (names.GROUP, self._group), (names.MESSAGE, cause)]
         self._app._producer.produce(self._topic, value, key, [*headers, *stated])
@@ -162,21 +167,21 @@ class DeadLetters:
             _log.warning("a record was set aside; see 'ottla queue dead-letters %s'", self._group)
 
     def _create_topic(self) -> None:
-        if self._exists:
-            return
         manager = self._app._topic_manager
-        new = NewTopic(self._topic, 1, config=dict(DEAD_LETTER_DEFAULTS))
-        try:
-            if not manager.ids_of([self._topic]):
-                manager._admin.admin_client.create_topics([new])[self._topic].result(
-                    manager._timeout
-                )
-        except KafkaException as error:
-            if error.args[0].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
-                raise RejectedError(
-                    f"a bad record cannot be set aside; allow the application's user to create "
-                    f"and write the topic {self._topic}"
-                ) from error
-            if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                raise
-        self._exists = True
+        if not manager.ids_of([self._topic]):
+            new = NewTopic(self._topic, 1, config=dict(DEAD_LETTER_DEFAULTS))
+            manager._admin.admin_client.create_topics([new])[self._topic].result(manager._timeout)
+
+    def _retrying[T](self, request: Callable[[], T]) -> T:
+        """Librdkafka fails a request whenever it drops a connection, also to a bootstrap server."""
+        for _ in range(_ATTEMPTS_MAX - 1):
+            try:
+                return request()
+            except KafkaException as error:
+                if error.args[0].code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                    raise RejectedError(
+                        "a bad record cannot be set aside; allow the application's user to create "
+                        f"and write the topic {self._topic}"
+                    ) from error
+            time.sleep(_RETRY_DELAY_S)
+        return request()
