@@ -19,6 +19,7 @@ from ottla.record.captured_tables import TABLES_TOPIC
 
 CLASS: Final = f"{PACKAGE}.Loader"
 REGISTRY: Final = "ottla.schema.registry.url"
+POLL_RECORDS: Final = "consumer.override.max.poll.records"
 CONNECTOR: Final = "ottla.source.connector"
 
 _DATABASE: Final = "database."
@@ -35,7 +36,7 @@ _DEFAULTS: Final = {
     "consumer.override.isolation.level": "read_committed",
     "consumer.override.allow.auto.create.topics": "false",
     # A poll becomes one transaction per table.
-    "consumer.override.max.poll.records": "4000",
+    POLL_RECORDS: "4000",
     "consumer.override.fetch.max.bytes": str(8 * MIB),
     # The topic of a new table is found after this time.
     "consumer.override.metadata.max.age.ms": "2000",

@@ -16,11 +16,12 @@ from typing import Final
 
 import psycopg
 
-from ottla.connect.loaders import Target
+from ottla.connect.loaders import POLL_RECORDS, Target
 from ottla.loading import destination
 from ottla.loading.changes import reason_of
 from ottla.loading.cluster import Cluster, GrpcCluster
 from ottla.loading.decoding import Decoder
+from ottla.loading.draining import Draining
 from ottla.loading.erasures import Erasures
 from ottla.loading.errors import MovedError, StoppedError
 from ottla.loading.ledger import Entry, Ledger
@@ -57,6 +58,7 @@ class Loader:
         self._unerased: dict[str, float] = {}
         """When to retry each table that has failed to apply an erasure."""
         self._topics: dict[str, Topic] = {}
+        self._draining = Draining(int(start.config[POLL_RECORDS]))
         self._descriptions: dict[str, CapturedTable] = {}
         self._followed: dict[str, TopicCopy] = {}
         self._retry_at_s: dict[str, float] = {}
@@ -76,6 +78,7 @@ class Loader:
         for record in batch.records:
             by_topic[record.topic].append(record)
         descriptions = by_topic.pop(TABLES_TOPIC, [])
+        self._draining.note_poll(batch.records, self._clock())
         if batch.brokers is not None:
             self._cluster.locate(batch.brokers)
         if batch.assignment is not None:
@@ -91,8 +94,11 @@ class Loader:
                 _log.warning("the destination is unavailable: %s", reason_of(error))
             self._followed.clear()
             self._reconnect_at_s = self._clock() + _RECONNECT_S
-        reply.paused = sorted(self._topics.keys() - self._followed.keys())
+        reply.paused = sorted(self._unfollowed())
         return reply
+
+    def _unfollowed(self) -> set[str]:
+        return self._topics.keys() - self._followed.keys() - set(self._draining.topics)
 
     def _connect(self) -> None:
         self._connection = destination.connect(self._target.connection)
@@ -102,6 +108,7 @@ class Loader:
         self._topics = {name: topic for name, topic in topics.items() if name != TABLES_TOPIC}
         self._followed.clear()
         self._retry_at_s.clear()
+        self._draining.assign(self._topics, self._clock())
         self._erasures.reassign()
         if TABLES_TOPIC in topics:
             starts = [Position(TABLES_TOPIC, n, 0) for n in topics[TABLES_TOPIC].partitions]
@@ -137,7 +144,7 @@ class Loader:
         if self._clock() >= self._check_at_s:
             with suppress(psycopg.errors.LockNotAvailable), self._connection.transaction():
                 self._check()
-        for name in sorted(self._topics.keys() - self._followed.keys()):
+        for name in sorted(self._unfollowed()):
             if name not in self._unerased and self._clock() >= self._retry_at_s.get(name, 0):
                 with self._stopping(name):
                     self._erasures.check_known(name)

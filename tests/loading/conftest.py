@@ -32,6 +32,8 @@ class Task:
         self.sql = self.connection.execute
         self.logs = defaultdict(list)
         self.topics, self.topic_ids = {}, {}
+        self.fetched = {}
+        """What the consumer holds for a paused partition."""
         self.cluster = FakeCluster()
         self.loader = None
         self.now_s = 0.0
@@ -89,6 +91,9 @@ class Task:
         records = []
         for (topic, partition), log in self.logs.items():
             if topic not in self.paused:
+                fetched = self.fetched.pop((topic, partition), [])
+                if fetched and fetched[0].offset == self.positions[topic, partition]:
+                    log = fetched  # noqa: PLW2901
                 taken = log[self.positions[topic, partition] :][: poll_records - len(records)]
                 self.positions[topic, partition] += len(taken)
                 records += filter(None, taken)

@@ -122,6 +122,18 @@ def test_topic_that_was_created_again_is_not_continued_at_the_old_offsets(task):
     assert (task.run().rows("t"), task.problems()) == ([(2,)], {})
 
 
+def test_records_that_were_fetched_from_a_deleted_topic_are_not_loaded_as_its_successors(task):
+    task.sql("CREATE TABLE t (id int)")
+    task.send("t", {"id": 1})
+    task.start().run().positions["t", 0] = 0
+    task.fetched["t", 0] = task.logs["t", 0]
+    task.create("t")
+    task.send("t", {"id": 2})
+    task.sql("DROP TABLE t")
+
+    assert task.run().rows("t", "id") == [(2,)]
+
+
 def test_two_topics_do_not_share_a_table(task):
     task.send("a-b", {"id": 1})
     task.send("a.b", {"id": 2})
