@@ -207,6 +207,14 @@ def test_loader_is_moved_to_another_destination(reader):
     reader.run("ottla erase forget moved --yes")  # or later erasures would wait for it
 
 
+def test_wait_ends_if_there_is_nothing_to_load(reader):
+    reader.run("ottla topic create quiet")
+    load = "ottla connect load idle --topic quiet --to postgres://ann@localhost/warehouse --wait"
+
+    assert "idle has loaded its topics" in reader.run(load)
+    reader.run("ottla connect remove idle; ottla erase forget idle --yes")
+
+
 def test_topic_with_a_schema_is_loaded_and_a_bad_record_is_reported(reader):
     fields = [{"name": "id", "type": "int"}, {"name": "note", "type": "string"}]
     schema = {"type": "record", "name": "Note", "fields": fields}

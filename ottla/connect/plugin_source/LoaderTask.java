@@ -107,7 +107,7 @@ public final class LoaderTask extends SinkTask {
         context.pause(assigned.stream().filter(each -> paused.contains(each.topic())).toArray(TopicPartition[]::new));
         context.resume(assigned.stream().filter(each -> !paused.contains(each.topic())).toArray(TopicPartition[]::new));
         reply.get("seek").forEach(each -> context.offset(partition(each), each.get("offset").asLong()));
-        reply.get("loaded").forEach(each -> loaded.put(partition(each), new OffsetAndMetadata(each.get("offset").asLong())));
+        reply.get("loaded").forEach(each -> loaded.put(partition(each), loadedOffset(each)));
         hasProgress |= !reply.get("loaded").isEmpty();
         // Kafka Connect commits before it seeks, and ignores offsets beyond the consumer's.
         if (hasProgress && reply.get("seek").isEmpty() && System.nanoTime() - commitAtNs >= 0) {
@@ -141,6 +141,11 @@ public final class LoaderTask extends SinkTask {
 
     private static TopicPartition partition(JsonNode position) {
         return new TopicPartition(position.get("topic").asText(), position.get("partition").asInt());
+    }
+
+    /** Without metadata, Kafka Connect would take an offset to which it has sought as committed already. */
+    private static OffsetAndMetadata loadedOffset(JsonNode position) {
+        return new OffsetAndMetadata(position.get("offset").asLong(), "loaded");
     }
 
     private JsonNode ask(Object message) {
