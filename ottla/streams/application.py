@@ -51,7 +51,7 @@ from ottla.streams.schemas import (
     Schemas,
     SchemaSerializer,
 )
-from ottla.streams.topics import ClusterTopics, with_key_index
+from ottla.streams.topics import AdminOfEachThread, ClusterTopics, with_key_index
 from ottla.streams.topology import Topology
 
 DEFAULTS: Final[dict[str, Any]] = {
@@ -249,4 +249,6 @@ class Application(QuixApplication):
 
     def _get_topic_manager(self) -> TopicManager:
         self._topic_manager_factory = ClusterTopics
-        return super()._get_topic_manager()
+        manager = super()._get_topic_manager()
+        manager._admin = AdminOfEachThread(manager._admin)
+        return manager

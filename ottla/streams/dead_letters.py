@@ -170,10 +170,11 @@ class DeadLetters:
         manager = self._app._topic_manager
         if not manager.ids_of([self._topic]):
             new = NewTopic(self._topic, 1, config=dict(DEAD_LETTER_DEFAULTS))
-            manager._admin.admin_client.create_topics([new])[self._topic].result(manager._timeout)
+            admin = manager._admin.admin_client
+            admin.create_topics([new], request_timeout=manager._timeout)[self._topic].result()
 
     def _retrying[T](self, request: Callable[[], T]) -> T:
-        """Librdkafka fails a request whenever it drops a connection, also to a bootstrap server."""
+        """Librdkafka does not repeat an administrative request if its broker fails."""
         for _ in range(_ATTEMPTS_MAX - 1):
             try:
                 return request()

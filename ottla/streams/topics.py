@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import threading
 import time
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
@@ -11,7 +12,7 @@ from typing import Any, Final
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
-from quixstreams.models import Topic, TopicConfig, TopicManager
+from quixstreams.models import Topic, TopicAdmin, TopicConfig, TopicManager
 from quixstreams.models.topics.exceptions import TopicNotFoundError
 
 from ottla.model.limits import BATCH_BYTES_MAX
@@ -49,6 +50,13 @@ def cleaning_interval_s(lag_ms: int) -> float:
 def is_purged(config: TopicConfig, lag_ms: int) -> bool:
     """Return whether retention alone would keep the records of a repartition topic too long."""
     return not 0 <= int(config.extra_config.get("retention.ms", 0)) <= lag_ms
+
+
+class AdminOfEachThread(TopicAdmin, threading.local):
+    """Quix Streams replaces its client at each use, which would cancel another thread's request."""
+
+    def __init__(self, shared: TopicAdmin) -> None:
+        vars(self).update(vars(shared))
 
 
 class ClusterTopics(TopicManager):

@@ -1,5 +1,8 @@
 """Internal topics have as many copies as others, and may be made by two instances at once."""
 
+import weakref
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 pytestmark = pytest.mark.streams
@@ -65,3 +68,15 @@ def test_key_index_finds_a_json_key_by_its_dictionary(tmp_path):
         keys.put(record.key, record.value)
 
         assert keys.get(key).value == b"7"
+
+
+@pytest.mark.slow
+@pytest.mark.integration
+def test_thread_does_not_close_the_client_on_which_another_awaits_a_response(tmp_path):
+    with BrokerProcess() as broker, ThreadPoolExecutor(1) as other:
+        app = Application(broker.kafka_address, consumer_group="site", state_dir=tmp_path)
+        client = weakref.ref(app._topic_manager._admin.admin_client)
+
+        other.submit(app._topic_manager.ids_of, ["orders"]).result()
+
+        assert client() is not None
