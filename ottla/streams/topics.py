@@ -56,7 +56,8 @@ class AdminOfEachThread(TopicAdmin, threading.local):
     """Quix Streams replaces its client at each use, which would cancel another thread's request."""
 
     def __init__(self, shared: TopicAdmin) -> None:
-        vars(self).update(vars(shared))
+        self._config = shared._config
+        self._inner_admin = None
 
 
 class ClusterTopics(TopicManager):
