@@ -63,9 +63,11 @@ class Selector:
 
     def has(self, content: bytes) -> bool:
         """Return whether a key is selected; with a :attr:`field`, whether a fingerprint is."""
-        if content != self._last_found and digest_of(content, self.erasure.salt) in self.digests:
+        if content == self._last_found:
+            return True
+        if is_selected := digest_of(content, self.erasure.salt) in self.digests:
             self._last_found = content
-        return content == self._last_found
+        return is_selected
 
     def has_identity(self, identity: bytes) -> bool:
         """Return whether a selected key has this :func:`~ottla.erasing.fields.identity_of`."""

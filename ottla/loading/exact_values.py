@@ -2,8 +2,8 @@
 
 PostgreSQL accepts much that it then changes. It rounds numbers and seconds, drops a time's zone or
 assumes its own, reads ``n`` as false and ``now`` as the time, and truncates some text. So each type
-takes only the forms that are listed here. What it rejects by itself, such as 30 February, is left
-to it.
+accepts only the formats that are listed here. Values that PostgreSQL rejects, such as 30 February,
+are not checked twice.
 """
 
 import base64
