@@ -28,6 +28,7 @@ from ottla.model.queues import DEAD_LETTER_DEFAULTS
 from ottla.streams.lineage import Trace, current_trace
 from ottla.streams.retrying_sink import Record, RejectedError
 from ottla.streams.set_aside import WARN_EVERY_S, readable
+from ottla.streams.topics import deserializing_through
 
 _log: Final = logging.getLogger(__name__)
 
@@ -61,14 +62,8 @@ class DeadLetters:
         topics = [
             it for it in self._app._dataframe_registry.consumer_topics if it.name not in internal
         ]
-        deserializers = [topic.row_deserialize for topic in topics]
-        for topic in topics:
-            topic.row_deserialize = partial(self._deserialize, topic.row_deserialize)
-        try:
+        with deserializing_through(self._deserialize, topics):
             yield
-        finally:
-            for topic, deserialize in zip(topics, deserializers, strict=True):
-                topic.row_deserialize = deserialize
 
     def _deserialize(self, deserialize: Callable[..., Any], message: Message) -> Any:
         self._message, topic, headers = message, message.topic(), message.headers()

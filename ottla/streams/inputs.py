@@ -23,6 +23,7 @@ from ottla.model.erasures import Erasure
 from ottla.schemas.codec.framing import frame_of
 from ottla.streams.fingerprints import fingerprints_in
 from ottla.streams.lineage import HEADERS, Lineage, Trace, set_trace
+from ottla.streams.topics import deserializing_through
 
 type Headers = Sequence[tuple[str, Any]]
 
@@ -88,14 +89,8 @@ class Inputs:
     def tracing(self) -> Iterator[None]:
         """Start a trace for each record."""
         topics = self._app._dataframe_registry.consumer_topics
-        deserializers = [topic.row_deserialize for topic in topics]
-        for topic in topics:
-            topic.row_deserialize = partial(self._deserialize, topic.row_deserialize)
-        try:
+        with deserializing_through(self._deserialize, topics):
             yield
-        finally:
-            for topic, deserialize in zip(topics, deserializers, strict=True):
-                topic.row_deserialize = deserialize
 
     def _deserialize(self, deserialize: Callable[..., Any], message: Message) -> Any:
         if not (result := deserialize(message=message)):

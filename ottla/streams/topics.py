@@ -6,8 +6,10 @@ import logging
 import threading
 import time
 from base64 import b64decode
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
@@ -50,6 +52,19 @@ def cleaning_interval_s(lag_ms: int) -> float:
 def is_purged(config: TopicConfig, lag_ms: int) -> bool:
     """Return whether retention alone would keep the records of a repartition topic too long."""
     return not 0 <= int(config.extra_config.get("retention.ms", 0)) <= lag_ms
+
+
+@contextmanager
+def deserializing_through(wrapper: Callable[..., Any], topics: Sequence[Topic]) -> Iterator[None]:
+    """Have the topics call ``wrapper`` with their own deserializer and each message."""
+    deserializers = [topic.row_deserialize for topic in topics]
+    for topic in topics:
+        topic.row_deserialize = partial(wrapper, topic.row_deserialize)
+    try:
+        yield
+    finally:
+        for topic, deserialize in zip(topics, deserializers, strict=True):
+            topic.row_deserialize = deserialize
 
 
 class AdminOfEachThread(TopicAdmin, threading.local):
