@@ -12,7 +12,3 @@ Read in this order:
 * ``loop_watch.py`` and ``dismissal.py``: how a broker that cannot serve sends its clients
   elsewhere.
 """
-
-from ottla.broker.lifecycle import Broker
-
-__all__ = ["Broker"]

@@ -12,13 +12,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.config.setting_rules import is_compacted
 from ottla.config.topic_settings import (
     DEAD_LETTERS_ALLOWED,
     KEY_HASH,
     KEY_INDEX,
     KEY_TTL,
     has_key_index,
+    is_compacted,
     key_ttl_ms,
 )
 from ottla.model.contract import CRC32

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -11,11 +10,10 @@ from msgspec import Struct
 from ottla.config.addresses import Address, parse_address
 from ottla.config.broker_setting import BrokerSetting, Section
 from ottla.config.listeners import ListenerConfig
+from ottla.config.registry_urls import REGISTRY_ADVERTISED, parse_urls, write_urls
 from ottla.config.values import HostPort
-from ottla.model.limits import BROKER_LISTENER_NAME_CHARACTERS_MAX
 
 REGISTRY_LISTEN: Final = "schema.registry.listen"
-REGISTRY_ADVERTISED: Final = "schema.registry.advertised"
 
 REGISTRY_PORT_DEFAULT: Final = 8081
 
@@ -25,11 +23,6 @@ OFF: Final = "off"
 _GRPC_PORT_DEFAULT: Final = 7092
 _NEARBY_PORTS: Final = 32
 """The brokers of one machine usually have consecutive ports, so 8081 may be that of the next."""
-
-_URL: Final = re.compile(
-    rf"(?:([A-Za-z0-9_.-]{{1,{BROKER_LISTENER_NAME_CHARACTERS_MAX}}})=)?"
-    r"((?:https?://)?[A-Za-z0-9_.:\[\]-]{1,260}(?:/[A-Za-z0-9_./-]{0,200}?)?)/?"
-)
 
 
 class Listen(Struct, frozen=True):
@@ -55,22 +48,6 @@ class Urls(Struct, frozen=True):
             return write_urls(parse_urls(text))
         except ValueError:
             return None
-
-
-def write_urls(urls: Mapping[str, str]) -> str:
-    """Return URLs by the name of a listener as the value of ``schema.registry.advertised``."""
-    return ",".join(f"{name}={url}" if name else url for name, url in urls.items())
-
-
-def parse_urls(text: str) -> dict[str, str]:
-    """Read what :func:`write_urls` wrote; raises :exc:`ValueError`."""
-    urls: dict[str, str] = {}
-    for part in text.split(",") if text else ():
-        match = _URL.fullmatch(part.strip())
-        if match is None or (name := (match[1] or "").upper()) in urls:
-            raise ValueError(text)
-        urls[name] = match[2]
-    return urls
 
 
 REGISTRY_ROWS: Final = (

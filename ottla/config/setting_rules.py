@@ -12,8 +12,12 @@ from typing import Final, NamedTuple
 from ottla.config.archive_settings import ARCHIVE_EMBEDDED
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.share_settings import SHARE_ROWS, share_contradictions, share_settings
-from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import MAX_TOPIC_BYTES, canonical_value, effective_value
+from ottla.config.topic_settings import (
+    MAX_TOPIC_BYTES,
+    canonical_value,
+    effective_value,
+    is_compacted,
+)
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import counted
 
@@ -106,12 +110,6 @@ def group_conflicts(configs: Mapping[str, str], broker_configs: Mapping[str, str
     defaults = {row.key: row.default for row in SHARE_ROWS} | dict(broker_configs)
     share = share_settings(lambda key: int(defaults[key])).of_group(configs)
     yield from (message for _, message in share_contradictions(share, ""))
-
-
-def is_compacted(configs: Mapping[str, str], broker_configs: Mapping[str, str]) -> bool:
-    """Whether a topic with ``configs`` is compacted."""
-    policy = effective_value(_POLICY, topic_configs=configs, broker_configs=broker_configs)
-    return "compact" in split_list(policy)
 
 
 def has_embedded_archive(broker_configs: Mapping[str, str]) -> bool:

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
 from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
 from ottla.config.text import NotTextError, decode_text
-from ottla.config.user_directories import user_directory
+from ottla.config.user_directories import default_data_directory
 
 ENVIRONMENT_PREFIX: Final = "OTTLA_"
 
@@ -98,11 +98,6 @@ def load_broker_config(
         origins={found.key: found.origin for found in merged.values()},
         default_log_dir=data_directory or default_data_directory(environment),
     )
-
-
-def default_data_directory(environment: Mapping[str, str]) -> Path:
-    """Return the default directory of brokers' data."""
-    return user_directory("DATA", environment)
 
 
 def environment_variable(key: str) -> str:

@@ -15,3 +15,8 @@ def user_directory(
     """Return ``$XDG_<kind>_HOME/ottla``; the specification ignores a relative path there."""
     home = Path(environment.get(f"XDG_{kind}_HOME") or "")
     return (home if home.is_absolute() else Path(_DEFAULTS[kind]).expanduser()) / "ottla"
+
+
+def default_data_directory(environment: Mapping[str, str]) -> Path:
+    """Return the default directory of the data of brokers and stream applications."""
+    return user_directory("DATA", environment)

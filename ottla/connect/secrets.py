@@ -18,7 +18,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from ottla.config.sources import default_data_directory
+from ottla.config.user_directories import default_data_directory
 from ottla.connect.errors import ConnectError
 
 HIDDEN: Final = "[hidden]"

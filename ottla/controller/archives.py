@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from ottla.config.setting_rules import has_embedded_archive, is_compacted
+from ottla.config.setting_rules import has_embedded_archive
+from ottla.config.topic_settings import is_compacted
 from ottla.controller import archive_records
 from ottla.controller.decisions import Decision, decided
 from ottla.controller.requests import (

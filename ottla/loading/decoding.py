@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.config.registry_settings import parse_urls
+from ottla.config.registry_urls import parse_urls
 from ottla.connect.cluster_login import CERTIFICATE_FILE, KEY_FILE
 from ottla.connect.loaders import REGISTRY
 from ottla.loading import digits

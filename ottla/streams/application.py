@@ -28,7 +28,7 @@ from quixstreams.models import (
 
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.config.sources import default_data_directory
+from ottla.config.user_directories import default_data_directory
 from ottla.loading.failures import EXCESS_MAX
 from ottla.model.errors import OttlaError
 from ottla.model.limits import BATCH_BYTES_MAX

@@ -39,7 +39,7 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.settings import ProducerSettings
-from ottla.config.registry_settings import REGISTRY_ADVERTISED, parse_urls
+from ottla.config.registry_urls import REGISTRY_ADVERTISED, parse_urls
 from ottla.loading import digits
 from ottla.model.contract import NO_SCHEMA
 from ottla.model.errors import InvalidConfigError

@@ -27,7 +27,8 @@ from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
 from ottla.config.broker_config import BrokerConfig
 from ottla.config.inter_broker_settings import SECRET_LOCATION
 from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
-from ottla.config.registry_settings import REGISTRY_ADVERTISED, REGISTRY_LISTEN
+from ottla.config.registry_settings import REGISTRY_LISTEN
+from ottla.config.registry_urls import REGISTRY_ADVERTISED
 from ottla.config.sources import Found
 from ottla.model.ids import BrokerId
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER

@@ -19,7 +19,8 @@ from ottla.cli.server.options import Sources, load
 from ottla.cli.tools.certs import DAYS_DEFAULT
 from ottla.cli.tools.certs_create import CLIENT_DEFAULT, make_certificates
 from ottla.client.profile import load_profile
-from ottla.config.sources import ENVIRONMENT_PREFIX, Found, default_data_directory
+from ottla.config.sources import ENVIRONMENT_PREFIX, Found
+from ottla.config.user_directories import default_data_directory
 from ottla.runtime.process_clock import run_program
 from ottla.security.chains import hosts_in, missing_hosts
 from ottla.security.identity import BROKER_NAME_PREFIX

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
-from ottla.client.admin.stakes.topic_risks import Settings
 from ottla.client.admin.topics import TopicAdmin
+from ottla.config.effective_settings import Settings
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidConfigError, TopicAuthorizationError
 from ottla.model.wording import as_size

@@ -2,7 +2,8 @@
 
 import pytest
 
-from ottla.client.admin.stakes.topic_risks import Settings, risks_of
+from ottla.client.admin.stakes.topic_risks import risks_of
+from ottla.config.effective_settings import Settings
 
 COMPACT = {"cleanup.policy": "compact"}
 DISCARD = {"remote.log.delete.on.disable": "true"}

@@ -10,8 +10,9 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import BROKERS_AT_ONCE, configs_of_brokers, configs_or_errors
 from ottla.client.admin.stakes import group_settings
 from ottla.client.admin.stakes.topic_records import stakes_of
-from ottla.client.admin.stakes.topic_risks import KEYS, Risk, Settings, risks_of
+from ottla.client.admin.stakes.topic_risks import KEYS, Risk, risks_of
 from ottla.client.admin.values import TopicDescription
+from ottla.config.effective_settings import Settings
 from ottla.config.resume_settings import RESUME_ROW
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_settings import TOPIC_SETTINGS, canonical_value

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from math import inf
 from typing import Final, Literal, NamedTuple
 
-from ottla.config.key_index_rules import missing_defaults
-from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import KEY_TTL, effective_value
+from ottla.config.effective_settings import DISCARD_ARCHIVE, Settings
+from ottla.config.topic_settings import KEY_TTL
 from ottla.model.wording import as_size, counted, duration
 
 MIN_INSYNC: Final = "min.insync.replicas"
-_DISCARD: Final = "remote.log.delete.on.disable"
 
 KEYS: Final = (
     "cleanup.policy",
@@ -21,7 +19,7 @@ KEYS: Final = (
     KEY_TTL.key,
     "min.compaction.lag.ms",
     MIN_INSYNC,
-    _DISCARD,
+    DISCARD_ARCHIVE,
     "remote.storage.enable",
     "retention.bytes",
     "retention.ms",
@@ -29,33 +27,6 @@ KEYS: Final = (
     "write.caching",
 )
 """The topic settings that the rules read."""
-
-
-class Settings(NamedTuple):
-    """The canonical settings of a topic on one broker."""
-
-    own: Mapping[str, str]
-    defaults: Mapping[str, str]
-    """By the names of the broker's settings."""
-
-    def value(self, key: str) -> str:
-        """Return the value in force."""
-        own = {**missing_defaults(self.own), **self.own}
-        return effective_value(key, topic_configs=own, broker_configs=self.defaults)
-
-    def has_policy(self, way: str) -> bool:
-        """Return whether ``delete`` or ``compact`` is in the cleanup policy."""
-        return way in split_list(self.value("cleanup.policy"))
-
-    def limit(self, key: str) -> float:
-        """Return the age or size above which records are deleted; infinity if there is none."""
-        limit = int(self.value(key))
-        return limit if limit >= 0 and (key == KEY_TTL.key or self.has_policy("delete")) else inf
-
-    @property
-    def discards_archive(self) -> bool:
-        """Whether archived records are deleted."""
-        return self.value(_DISCARD) == "true" and self.own.get("remote.storage.enable") == "false"
 
 
 class Risk(NamedTuple):
@@ -90,7 +61,7 @@ def _of_retention(before: Settings, after: Settings) -> Iterator[Risk]:
         setting = f"{key}={size_bytes} ({as_size(size_bytes)} per partition)"
         yield Risk(f"{setting} permanently deletes {{}} within minutes", "beyond size", size_bytes)
     if after.discards_archive and not before.discards_archive:
-        text = f"disabling the archive with {_DISCARD}=true permanently deletes {{}}"
+        text = f"disabling the archive with {DISCARD_ARCHIVE}=true permanently deletes {{}}"
         yield Risk(text, "archived")
 
 

@@ -14,8 +14,7 @@ from collections.abc import Mapping
 from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.replicas.partitions.lag_meter import Position
 from ottla.config.mirroring import is_mirrored
-from ottla.config.setting_rules import is_compacted
-from ottla.config.topic_settings import has_key_index
+from ottla.config.topic_settings import has_key_index, is_compacted
 from ottla.controller.requests import NewPartitions
 from ottla.model.errors import InvalidPartitionsError, LeaderNotAvailableError, OttlaError
 from ottla.model.ids import BrokerId

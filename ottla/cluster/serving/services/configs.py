@@ -29,7 +29,7 @@ from ottla.config.broker_config import BrokerConfig
 from ottla.config.broker_setting import BrokerSetting
 from ottla.config.group_settings import OF_ONE_GROUP
 from ottla.config.listeners import write_listeners
-from ottla.config.registry_settings import REGISTRY_ADVERTISED, write_urls
+from ottla.config.registry_urls import REGISTRY_ADVERTISED, write_urls
 from ottla.config.settings import SETTINGS
 from ottla.config.topic_setting import TopicSetting
 from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, unlisted_setting
