@@ -15,8 +15,15 @@ import contextlib
 import sys
 from collections.abc import Sequence
 
-from ottla.client import Admin, Consumer, NewTopic, Producer, RebalanceListener, TopicPartition
-from ottla.model.errors import TopicAlreadyExistsError
+from ottla.client import (
+    Admin,
+    Consumer,
+    NewTopic,
+    Producer,
+    RebalanceListener,
+    TopicAlreadyExistsError,
+    TopicPartition,
+)
 
 TOPIC, GROUP = "orders", "billing"
 PARTITIONS, ORDERS = 4, 40

@@ -11,9 +11,8 @@ import time
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from ottla.client import ABSENT, ConflictError, OutcomeUnknownError
+from ottla.client import ABSENT, ConflictError, OutcomeUnknownError, RetriableError
 from ottla.client.blocking import Keys
-from ottla.model.errors import RetriableError
 
 TIMEOUT_S = 60
 

@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 import time
-from pathlib import Path
 
 import pytest
 
@@ -18,6 +17,7 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from tests.advice.conftest import user  # noqa: F401
 from tests.backup.test_format import SAMPLE
 from tests.commands import OTTLA
+from tests.repository import ROOT
 
 SECURED = {"authorizer.enable": "true", "super.users": "User:CN=client"}
 FEW_SHARDS = {"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3"}
@@ -99,7 +99,7 @@ def test_restore_from_a_damaged_backup_names_the_option_that_completes_it(user, 
 def test_benchmark_prints_a_row_for_every_step(tmp_path):
     command = [sys.executable, "-m", "benchmarks.backup", "--gb=0.01", f"--data={tmp_path}"]
 
-    printed = subprocess.check_output(command, text=True, cwd=Path(__file__).parents[2])
+    printed = subprocess.check_output(command, text=True, cwd=ROOT)
 
     assert printed.count(" MiB |") == 6
 

@@ -14,7 +14,6 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any, Final
 
 import docker
@@ -22,8 +21,8 @@ import docker
 from compat.verdict import download_error
 from ottla.testing.broker_process import free_port
 from tests.chaos.cluster import log_tail
+from tests.repository import ROOT
 
-ROOT: Final = Path(__file__).resolve().parents[2]
 BROKERS: Final = 3
 READY_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 20

@@ -2,15 +2,14 @@
 
 import re
 import shlex
-from pathlib import Path
 
 import yaml
 
 from compat.suites import SUITES
 from ottla.simulation import profiles
 from scripts.full.parts import JOB_OVERHEAD_MINUTES, PROFILES, RELEASE, TIERS, expected_minutes
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 HOSTED_JOB_MINUTES_MAX = 360
 HOSTED_JOBS_MAX = 256
 RELEASE_MINUTES_MAX = 180

@@ -29,6 +29,7 @@ from ottla.model.ids import BrokerEpoch
 from tests.cluster.object_graph import NOTHING, leaves
 from tests.cluster.world import SlowDisk
 from tests.grpc_api.running_broker import RunningBroker
+from tests.repository import ROOT
 
 LOOKED_UP = {
     "sasl.oauthbearer.jwks.endpoint.url": "test_tokens",
@@ -203,7 +204,7 @@ async def test_each_setting_reaches_the_part_that_works_by_it() -> None:
 
 
 def test_those_that_are_looked_up_are_tested_where_it_says() -> None:
-    tests = Path(__file__).parents[1]
+    tests = ROOT / "tests"
 
     def names(key: str, file: Path) -> bool:
         text = file.read_text()

@@ -15,9 +15,9 @@ from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.forked_brokers import launch
 from tests.company.model import FaultError
 from tests.polling import wait_until
+from tests.repository import ROOT
 from tests.soak.deployment import PASSWORD, SHORTENED, prepare
 
-ROOT = Path(__file__).parents[2]
 PATIENCE_S = 120
 """For anything that takes seconds on an idle machine."""
 

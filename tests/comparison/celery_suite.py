@@ -22,7 +22,7 @@ import pytest
 
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.comparison import brokers
-from tests.comparison.playing import ROOT
+from tests.repository import ROOT
 
 LIBRARIES = ("pytest-rerunfailures", "django", "asgiref", "sqlparse", "psutil", "tblib")
 

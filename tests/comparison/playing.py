@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
+
 OLDEST = Path(sys.prefix) / "oldest-celery"
 """Celery 5.6 and its kombu, from ``scripts/setup-celery``."""
 LOG_LINES_SHOWN = 25

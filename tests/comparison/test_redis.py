@@ -16,7 +16,8 @@ from compat.verdict import NotAvailableError
 from tests.browser.conftest import find_chromium
 from tests.comparison import brokers
 from tests.comparison.differences import DIFFERENCES
-from tests.comparison.playing import OLDEST, ROOT, play
+from tests.comparison.playing import OLDEST, play
+from tests.repository import ROOT
 
 for library in ("eventlet", "flower", "gevent", "playwright", "redis", "sqlalchemy"):
     if find_spec(library) is None:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from ottla.config.settings import SETTINGS, UNIT_ROWS
 from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "configuration.md").read_text()
 
 

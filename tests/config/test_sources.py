@@ -16,6 +16,7 @@ from ottla.config.sources import (
     environment_variable,
     load_broker_config,
 )
+from tests.repository import ROOT
 
 
 class Sources:
@@ -179,7 +180,7 @@ def test_variables_of_client_commands_are_left_alone(sources: Sources) -> None:
 
 
 def test_every_variable_that_a_command_reads_is_left_alone(sources: Sources) -> None:
-    for file in (Path(__file__).parents[2] / "ottla" / "cli").rglob("*.py"):
+    for file in (ROOT / "ottla" / "cli").rglob("*.py"):
         names = re.findall(r'(?:envvar="|\$)(OTTLA_[A-Z_]*[A-Z])\b', file.read_text())
         sources.environment |= dict.fromkeys((each for each in names if "_SSL_" not in each), "1")
 

@@ -15,7 +15,8 @@ from typing import Any, Final
 
 import docker
 
-ROOT: Final = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
+
 PROGRAM: Final = Path(__file__).with_name("exchange.py")
 READY_TIMEOUT_S: Final = 120.0
 COMMAND_TIMEOUT_S: Final = 900.0

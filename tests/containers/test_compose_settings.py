@@ -5,7 +5,7 @@ import yaml
 
 from ottla.config.addresses import Address
 from ottla.config.sources import load_broker_config
-from tests.containers.compose import ROOT
+from tests.repository import ROOT
 
 SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
 

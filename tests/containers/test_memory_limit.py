@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
-from tests.containers.compose import READY_TIMEOUT_S, ROOT, is_ready
+from tests.containers.compose import READY_TIMEOUT_S, is_ready
 from tests.containers.floods import LARGE_BYTES, PRODUCE, Clients, produce_request
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.containers, pytest.mark.timeout(1200)]
 

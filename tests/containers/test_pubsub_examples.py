@@ -21,10 +21,10 @@ from ottla.testing.broker_process import hold_free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.link_proxy import LinkProxy
 from tests.polling import until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
-ROOT = Path(__file__).parents[2]
 NUMBERS = list(range(1, 51))
 EXAMPLES = {
     # The tool that is needed, the command that builds, and the command that runs.

@@ -1,7 +1,6 @@
 """A new topic setting declares its metadata level, which the controller then enforces."""
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -9,8 +8,9 @@ from ottla.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS, TOPIC_
 from ottla.model.errors import InvalidConfigError
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
 from ottla.model.replacing import replace
+from tests.repository import ROOT
 
-SURFACE = Path(__file__).parents[1] / f"upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
+SURFACE = ROOT / f"tests/upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
 RELEASED_OPT_IN_SETTINGS = {
     *("errors.deadletterqueue.group.enable", "schema.id.required", "deletion.protection"),
     *("restore.incomplete", "restore.replaces", "key.index", "key.ttl.ms", "quoted.keys"),

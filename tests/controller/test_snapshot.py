@@ -6,7 +6,6 @@ import hashlib
 import os
 import subprocess
 import sys
-from pathlib import Path
 from uuid import UUID
 
 import pytest
@@ -33,8 +32,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, MetadataOffset, TopicId
 from ottla.model.image import DEFAULT_ENTITY, BrokerImage, BrokerListener, QuotaEntity
 from ottla.v1 import metadata_record_pb2 as pb
 from tests.controller.metadata import Metadata
-
-REPOSITORY = Path(__file__).parents[2]
+from tests.repository import ROOT
 
 
 def busy() -> Metadata:
@@ -233,7 +231,7 @@ def test_interpreters_with_different_hash_seeds_take_the_same_snapshot() -> None
     for seed in ("1", "2"):
         run = subprocess.run(
             [sys.executable, "-c", _PRINT_HASH],
-            cwd=REPOSITORY,
+            cwd=ROOT,
             env={**os.environ, "PYTHONHASHSEED": seed},
             capture_output=True,
             text=True,

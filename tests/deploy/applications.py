@@ -11,9 +11,10 @@ import time
 from contextlib import ExitStack
 
 from tests.deploy import pages
-from tests.deploy.machines import ROOT, environment, wait_until
+from tests.deploy.machines import environment, wait_until
 from tests.deploy.site import HOME
 from tests.deploy.writer import PARTITIONS
+from tests.repository import ROOT
 
 PASSWORD = "correct horse"
 AS_LINES = "--from-beginning --format '%p %o %v'"

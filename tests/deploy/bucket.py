@@ -7,7 +7,8 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
-from tests.deploy.machines import ROOT, environment, wait_until
+from tests.deploy.machines import environment, wait_until
+from tests.repository import ROOT
 from tests.stores.mock_bucket import MockBucket
 
 ADDRESS = ("10.0.0.1", 9000)

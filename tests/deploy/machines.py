@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 
 from tests import polling
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / ".venv" / "deploy" / "bin"
 SEARCH_PATH = os.pathsep.join(map(str, (Path(sys.executable).parent, TOOLS, os.environ["PATH"])))
 

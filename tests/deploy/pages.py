@@ -2,7 +2,7 @@
 
 import re
 
-from tests.deploy.machines import ROOT
+from tests.repository import ROOT
 
 
 def section(page, title):

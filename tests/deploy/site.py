@@ -16,7 +16,8 @@ import pytest
 
 from compat.verdict import NotAvailableError, download_error
 from tests.deploy import pages, systemd
-from tests.deploy.machines import ROOT, Machine, Network, run, wait_until
+from tests.deploy.machines import Machine, Network, run, wait_until
+from tests.repository import ROOT
 
 HOME = "/var/admin"
 """Of ``admin``, and a clone of the repository."""

@@ -11,8 +11,9 @@ from ottla import __version__
 from ottla.cli.backup.commands import create
 from ottla.config.sources import Found, load_broker_config
 from tests.deploy import pages
-from tests.deploy.machines import ROOT, need, run, write_program
+from tests.deploy.machines import need, run, write_program
 from tests.deploy.nodes import expand
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.deploy
 

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from ottla.config.settings import SETTINGS
-from tests.deploy.machines import ROOT
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.smoke
 

@@ -10,7 +10,8 @@ import pytest
 
 from tests.deploy import pages
 from tests.deploy.administrator import PLAN
-from tests.deploy.machines import ROOT, run, wait_until
+from tests.deploy.machines import run, wait_until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.deploy, pytest.mark.integration, pytest.mark.timeout(900)]
 

@@ -4,14 +4,14 @@ import re
 import subprocess
 import sys
 import time
-from pathlib import Path
 
 import pytest
 
 from ottla.client.blocking import Producer
 from tests.queues.programs import dead_letters, running
+from tests.repository import ROOT
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = ROOT / "examples"
 PROGRAMS = (
     "activity/views.py",
     "archive/replay.py",

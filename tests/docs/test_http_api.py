@@ -4,13 +4,13 @@ import itertools
 import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from ottla.testing.sandbox import OttlaCluster
+from tests.repository import ROOT
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "http-api.md"
+PAGE = ROOT / "docs" / "http-api.md"
 
 EXPECTED = [
     r'"offset":0.*\n.*"value":\{"id": 1\}',

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from ottla.testing.sandbox import OttlaCluster
+from tests.repository import ROOT
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "keys.md"
+PAGE = ROOT / "docs" / "keys.md"
 
 
 @pytest.mark.slow

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import ottla.client
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 SOURCE = ROOT / "ottla"
 

@@ -6,15 +6,14 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from ottla.testing.broker_process import BrokerProcess
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
-ROOT = Path(__file__).resolve().parents[2]
 GRPC_ADDRESS = "127.0.0.1:7092"
 KAFKA_ADDRESS = "localhost:9092"
 

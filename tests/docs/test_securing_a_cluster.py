@@ -25,10 +25,11 @@ from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import run_ottla
 from tests.polling import wait_until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(300)]
 
-MANUAL = Path(__file__).resolve().parents[2] / "docs" / "access-control.md"
+MANUAL = ROOT / "docs" / "access-control.md"
 PAGE = MANUAL.read_text().partition("\n## Securing a running cluster\n")[2]
 PASSWORD = "hunter2"
 

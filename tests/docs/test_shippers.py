@@ -1,10 +1,8 @@
 """The page on shippers shows the settings that are tested, and no others."""
 
-from pathlib import Path
-
 import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
 
 
 @pytest.mark.parametrize("name", ["rsyslog.conf", "syslog-ng.conf", "otelcol.yaml"])

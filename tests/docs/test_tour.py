@@ -19,8 +19,7 @@ from pathlib import Path
 import pytest
 
 from ottla.testing.broker_process import free_port
-
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

@@ -19,10 +19,11 @@ import pytest
 
 from tests.docs.test_tour import reserve_ports
 from tests.polling import wait_until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(300)]
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "tutorial.md"
+PAGE = ROOT / "docs" / "tutorial.md"
 BROKERS = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
 COMMANDS = "2"
 """The terminal whose commands end by themselves."""

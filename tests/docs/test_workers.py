@@ -3,7 +3,6 @@
 import re
 import signal
 from contextlib import suppress
-from pathlib import Path
 from urllib.error import URLError
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -12,10 +11,11 @@ import pytest
 from ottla.testing.broker_process import free_port
 from tests.polling import wait_until
 from tests.queues.programs import running
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = ROOT / "docs"
 WELCOME = "welcome ada@example.com"
 DJANGO_SETTINGS = """
 INSTALLED_APPS = ["accounts"]

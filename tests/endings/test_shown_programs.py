@@ -7,7 +7,6 @@ import re
 import signal
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
@@ -15,10 +14,10 @@ from ottla.client.blocking import Producer
 from tests.endings.judge import SETTINGS, finished_in, successor_begins_at
 from tests.endings.programs import HEAD
 from tests.queues.programs import PATIENCE_S, running
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.ottla(settings=SETTINGS)]
 
-ROOT = Path(__file__).resolve().parents[2]
 
 ENDINGS = {
     "exception": "raise ConnectionError('the database is down')",

@@ -3,14 +3,14 @@
 import asyncio
 import os
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from ottla.client import NewTopic
 from tests.http_api.served import served
+from tests.repository import ROOT
 
-SCHEMATHESIS = Path(__file__).resolve().parents[2] / ".venv/schemathesis/bin/schemathesis"
+SCHEMATHESIS = ROOT / ".venv/schemathesis/bin/schemathesis"
 
 CONFIG = """
 [checks]

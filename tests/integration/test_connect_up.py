@@ -22,10 +22,10 @@ from ottla.connect.jars import LOCK, InstalledJars
 from ottla.connect.plugin import plugin_directory
 from ottla.connect.worker import CONNECT_STOP_TIMEOUT_MS
 from ottla.testing.broker_process import free_port
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
-ROOT = Path(__file__).resolve().parents[2]
 JAVA = f"""#!/bin/sh
 if [ "$1" = -version ]; then echo 'openjdk version "25"' >&2; exit; fi
 cd {ROOT} && exec {sys.executable} -m tests.connect.fake_java "$@"

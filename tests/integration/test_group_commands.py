@@ -6,7 +6,6 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import confluent_kafka
 import pytest
@@ -15,10 +14,11 @@ from ottla.testing.broker_process import BrokerProcess
 from tests.integration.group_members import Confluent, Crew, shared, wait_until
 from tests.integration.test_command_line import Shell
 from tests.integration.test_groups import produce
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "group.py"
+EXAMPLE = ROOT / "examples" / "group.py"
 
 
 @pytest.fixture(scope="module")

@@ -27,10 +27,10 @@ from ottla.testing.history import LAST_READER
 from ottla.testing.transfers import Transfers, acknowledged
 from tests.integration.transactional_program import GROUP, PARTITIONS
 from tests.polling import wait_until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
 
-ROOT = Path(__file__).resolve().parents[2]
 DEADLINE_S = 60.0
 ROUNDS = 3
 FAULTS_PER_ROUND = 4

@@ -11,10 +11,11 @@ from compat.connect_jars import ensure_connect
 from ottla.testing.broker_process import free_port
 from tests.journeys.entrances import as_json
 from tests.journeys.site import HAS_KEYS, RefusedError, json_rows
+from tests.repository import ROOT
 
 TOPIC_PREFIX = "shop.public."
 PATIENCE_S = 600
-STREAMS_PYTHON = Path(__file__).parents[2] / ".venv-streams/bin/python"
+STREAMS_PYTHON = ROOT / ".venv-streams/bin/python"
 
 
 def answer(database, query):

@@ -3,7 +3,6 @@
 import json
 import sys
 from collections import defaultdict
-from pathlib import Path
 from uuid import uuid4
 
 import psycopg
@@ -16,8 +15,9 @@ from ottla.loading.messages import Batch, Record, Start, Topic
 from ottla.record.captured_tables import TABLES_TOPIC
 from ottla.testing.broker_process import BrokerProcess
 from tests.loading.fake_cluster import FakeCluster
+from tests.repository import ROOT
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
+sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres
 
 DAY_MS = 86_400_000

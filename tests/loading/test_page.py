@@ -26,10 +26,11 @@ from tests.advice.elsewhere import User
 from tests.docs.test_tour import reserve_ports
 from tests.docs.test_tutorial import Terminal, is_as_shown
 from tests.polling import wait_until
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(300)]
 
-PAGE = Path(__file__).parents[2] / "docs" / "warehouse.md"
+PAGE = ROOT / "docs" / "warehouse.md"
 PATIENCE_S = 120
 TYPES = {
     "real": "NaN",

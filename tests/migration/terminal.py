@@ -12,8 +12,9 @@ from pathlib import Path
 from ottla.testing.broker_process import free_port
 from tests.migration.applications import PATIENCE_S, eventually
 from tests.migration.source import PASSWORD, STORE_PASSWORD
+from tests.repository import ROOT
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "migration.md").read_text()
+PAGE = (ROOT / "docs" / "migration.md").read_text()
 
 
 def blocks(language):

@@ -25,8 +25,9 @@ from compat.installation import ensure
 from compat.verdict import NotAvailableError
 from ottla.testing.broker_process import free_port
 from tests import polling
+from tests.repository import ROOT
 
-FILES = Path(__file__).resolve().parents[2] / "monitoring"
+FILES = ROOT / "monitoring"
 SIZES = {
     "sound": 4,
     "hurt": 4,

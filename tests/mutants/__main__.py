@@ -9,11 +9,10 @@ To rerun a mutant, pass the same ``SEED``, and its name in ``ONLY=``.
 import argparse
 import subprocess
 import sys
-from pathlib import Path
 
 from tests.mutants.trial import Package, run
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 CLUSTER = [
     f"tests/cluster/*/{folder}/test_*.py"
     for folder in ("partitions", "replication", "services", "transactions", "coordinator")

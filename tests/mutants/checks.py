@@ -6,8 +6,9 @@ These tests need the extra ``mutants``, so ``make mutants`` runs them and ``make
 import subprocess
 import sys
 
-from tests.mutants.__main__ import PACKAGES, ROOT
+from tests.mutants.__main__ import PACKAGES
 from tests.mutants.sites import find_sites, sample
+from tests.repository import ROOT
 
 SOURCE = """
 def checked():

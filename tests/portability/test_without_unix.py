@@ -6,14 +6,13 @@ This imitates Windows; it cannot show how its files, consoles and sockets behave
 import signal
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from ottla.client.blocking import Consumer
 from tests.queues.programs import running
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 PRELUDE = f"import sys; sys.path.append({str(ROOT)!r}); import tests.portability.without_unix\n"
 OTTLA = "from ottla.__main__ import main; main()"
 

@@ -34,6 +34,7 @@ from tests.queries.judge import (
     change,
 )
 from tests.queries.sources import TABLES
+from tests.repository import ROOT
 from tests.tables.topics import Topics
 
 MODES = {"default": False, "typed": True}
@@ -120,7 +121,7 @@ def main():
                 topics.new(judge.source.records(table), name=table)
         sides = [
             folder and stack.enter_context(checkout(folder, cluster.bootstrap))
-            for folder in (Path(__file__).parents[2], given.base)
+            for folder in (ROOT, given.base)
         ]
         tally = Tally(judge, *sides)
         for case in map(judge.case, numbers):

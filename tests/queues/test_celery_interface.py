@@ -4,7 +4,6 @@ import ast
 import inspect
 import re
 import textwrap
-from pathlib import Path
 
 import pytest
 from kombu import Connection
@@ -13,8 +12,9 @@ from kombu.transport import redis
 from ottla import __version__
 from ottla.celery.publisher import Publisher
 from ottla.celery.transport import OttlaChannel, Transport
+from tests.repository import ROOT
 
-MANUAL = Path(__file__).parents[2] / "docs" / "celery.md"
+MANUAL = ROOT / "docs" / "celery.md"
 
 OPTIONS = sorted(
     {

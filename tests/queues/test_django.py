@@ -15,10 +15,11 @@ from ottla.client.blocking import Admin, Producer
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.testing.broker_process import free_port
 from tests.queues.programs import running
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "django.md"
+PAGE = ROOT / "docs" / "django.md"
 ENVIRONMENT = {"DJANGO_SETTINGS_MODULE": "settings", "PYTHONPATH": str(Path(__file__).parent)}
 PRELUDE = (
     "import django; django.setup(); from datetime import *; from django.utils import timezone\n"

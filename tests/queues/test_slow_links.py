@@ -4,7 +4,6 @@ import asyncio
 import os
 import threading
 from concurrent.futures import Future
-from pathlib import Path
 
 import pytest
 from celery import Celery
@@ -14,10 +13,9 @@ from ottla.client import Consumer, Producer, slow_links
 from ottla.client.addresses import Address
 from tests.client.transports.links import Link
 from tests.queues.programs import running
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(150)]
-
-ROOT = str(Path(__file__).parents[2])
 
 
 @pytest.fixture
@@ -53,7 +51,7 @@ def address(link, ottla_broker):
 def app(address, tmp_path, request):
     """An application and its worker, which are both behind the link."""
     urls = {"broker": f"ottla://{address}", "backend": request.param or f"ottla://{address}"}
-    environment = {name.upper(): url for name, url in urls.items()} | {"PYTHONPATH": ROOT}
+    environment = {name.upper(): url for name, url in urls.items()} | {"PYTHONPATH": str(ROOT)}
     worker = "-m", "celery", "-A", "tests.queues.celery_app", "worker", "-c", "1"
     with Celery(**urls, set_as_current=False) as app, running(tmp_path, *worker, **environment):
         assert app.send_task("echo", ["ready"]).get(timeout=60) == "ready"

@@ -17,7 +17,8 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
+
 DATA = ROOT / "build" / "reached"
 GENERATED = ("ottla/v1/", "ottla/wire/messages/")
 HOOK = "_ottla_reached"

@@ -24,7 +24,6 @@ import sys
 import time
 from contextlib import closing
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 import pytest
@@ -34,13 +33,14 @@ from compat.verdict import conclude
 from ottla.testing.broker_process import spawn
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.integration.wall_clocks import WallClocks
+from tests.repository import ROOT
 from tests.soak.deployment import SHORTENED, flags_to_reach, prepare
 from tests.soak.measurements import judge
 from tests.soak.mirroring import mirroring
 from tests.soak.plot import plot
 from tests.soak.run import Run
 
-OUTPUT: Final = Path(__file__).resolve().parents[2] / "build" / "soak"
+OUTPUT: Final = ROOT / "build" / "soak"
 MINUTES_MIN: Final = 5
 """Every feature has had a turn by then."""
 QUICK_MINUTES: Final = 12

@@ -17,15 +17,15 @@ import signal
 import sys
 import time
 from collections import defaultdict
-from pathlib import Path
 from typing import Final, TextIO
 
 from ottla.testing.cluster_processes import ClusterProcesses
+from tests.repository import ROOT
 from tests.soak.deployment import Site, prepare
 from tests.soak.measurements import DESCRIPTORS, MEMORY, THREADS, Series, judge, measure
 from tests.soak.visits import visit
 
-OUTPUT: Final = Path(__file__).resolve().parents[2] / "build" / "visitors"
+OUTPUT: Final = ROOT / "build" / "visitors"
 VISIT_INTERVAL_S: Final = 2
 VISITS_PER_SAMPLE: Final = 6
 """One of each kind."""

@@ -3,7 +3,6 @@
 import json
 import sys
 from contextlib import closing, contextmanager
-from pathlib import Path
 
 import psycopg
 import pytest
@@ -12,8 +11,9 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 from ottla.connect.worker_client import WorkerClient
 from ottla.streams.postgresql import PostgreSQLSink
 from tests.polling import wait_until
+from tests.repository import ROOT
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
+sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres
 
 PATIENCE_S = 40

@@ -4,14 +4,15 @@ import json
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
+
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.streams, pytest.mark.timeout(120)]
 confluent_kafka = pytest.importorskip("confluent_kafka")
 
-PAGE = Path(__file__).parents[2] / "docs" / "streams.md"
+PAGE = ROOT / "docs" / "streams.md"
 
 
 def test_program_raises_an_alert(ottla_broker, tmp_path):

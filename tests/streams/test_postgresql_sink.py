@@ -3,10 +3,11 @@
 import random
 import sys
 from contextlib import closing
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")
@@ -18,7 +19,7 @@ from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQL
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
 from tests.loading.pooler import changed_settings, pooled  # noqa: E402
 
-sys.path.append(str(Path(__file__).parents[2] / "examples" / "drills" / "cdc"))
+sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402
 
 ANN = {"id": 1, "name": "ann", "born": "1990-02-03", "tags": ["a"]}

@@ -23,6 +23,7 @@ from ottla.cli.main import run
 from ottla.cli.records.sql_run import HELD_BYTES_MAX, _csv_cells
 from ottla.record.tabular import text_cell
 from ottla.tables.topic import SAMPLE_ROWS
+from tests.repository import ROOT
 from tests.tables.topics import T0, wait_until
 
 pytestmark = pytest.mark.integration
@@ -213,7 +214,7 @@ def test_closed_pipe_and_limit_end_the_read_quietly(topics):
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_commands_and_programs_of_the_manual_run(topics, tmp_path):
-    page = (Path(__file__).parents[2] / "docs" / "tables.md").read_text()
+    page = (ROOT / "docs" / "tables.md").read_text()
     topics.new([{"customer": 1, "country": "DE", "amount": 11}], name="orders")
     (tmp_path / "customers.csv").write_text("customer,name\n1,Ann\n")
     (profile := tmp_path / "own.toml").write_text(f'bootstrap_servers = "{topics.bootstrap}"')

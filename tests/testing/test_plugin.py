@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from tests import polling
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 
-ROOT = Path(__file__).resolve().parents[2]
 LONG_S = 40.0
 
 MARKED = """

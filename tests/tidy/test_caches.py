@@ -8,9 +8,10 @@ make its entries large. Eviction that is written by hand is listed too, with the
 import ast
 import re
 from functools import cache
-from pathlib import Path
 
-PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
+from tests.repository import ROOT
+
+PACKAGE = ROOT / "ottla"
 NOT_IN_A_BROKER = {
     *("backup", "celery", "cli", "client", "connect", "django", "eventsourcing", "mirror"),
     *("loading", "simulation", "streams", "tables", "testing", "v1"),

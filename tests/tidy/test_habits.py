@@ -13,7 +13,8 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
+
 PACKAGE = ROOT / "ottla"
 GENERATED = (PACKAGE / "v1", PACKAGE / "wire" / "messages")
 

@@ -1,9 +1,9 @@
 """Ottla is in no package index, so a command with its bare name could install another package."""
 
 import re
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.repository import ROOT
+
 BY_NAME = re.compile(r"\b(pip[3x]? install|uv add|uv tool install|uvx) (-\S+ )*\W?ottla\b(?!\S* @)")
 TEXTS = ("*.md", "docs/**/*.md", "examples/**/*.md", "examples/**/*.py", "ottla/**/*.py")
 

@@ -6,9 +6,10 @@ them in silence, so it must use ``Partition.start_offset``, ``ConsumerReader`` a
 
 import ast
 import re
-from pathlib import Path
 
-PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
+from tests.repository import ROOT
+
+PACKAGE = ROOT / "ottla"
 
 LOCAL_ONLY = {
     "log_start_offset",

@@ -1,9 +1,8 @@
 """An installed package has its ``.proto`` files, templates and other data."""
 
 import tomllib
-from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+from tests.repository import ROOT
 
 
 def test_every_data_file_of_the_package_is_listed_for_the_wheel():

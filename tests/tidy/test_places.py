@@ -6,7 +6,6 @@ it.
 """
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -18,8 +17,8 @@ from ottla.model.topic_names import (
     SCHEDULED_RECORDS,
     TRANSACTION_STATE,
 )
+from tests.repository import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
 NOT_IN_PRODUCTION = {"simulation", "testing", "v1"}
 
 STORES = re.compile(

@@ -7,14 +7,14 @@ import re
 import sys
 from functools import cache
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
 from ottla.runtime.private_names import PRIVATE_NAMES, has_name
+from tests.repository import ROOT
 
-PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
+PACKAGE = ROOT / "ottla"
 UNCHECKED = (
     "ottla.v1.",
     "ottla.wire.messages.",

@@ -1,9 +1,10 @@
 """The lint of the ``.proto`` files finds what would break a generated client."""
 
 import runpy
-from pathlib import Path
 
-LINT = Path(__file__).parents[2] / "scripts" / "lint_protos.py"
+from tests.repository import ROOT
+
+LINT = ROOT / "scripts" / "lint_protos.py"
 START = 'syntax = "proto3"; package ottla.v1;'
 
 

@@ -2,9 +2,10 @@
 
 import ast
 import re
-from pathlib import Path
 
-PACKAGE = Path(__file__).resolve().parents[2] / "ottla"
+from tests.repository import ROOT
+
+PACKAGE = ROOT / "ottla"
 GENERATED = (PACKAGE / "v1", PACKAGE / "wire" / "messages")
 LARGE_MODULES_MIN = 10
 

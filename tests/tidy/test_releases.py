@@ -3,10 +3,11 @@
 import re
 
 from ottla import __version__
-from tests.upgrade.release import LATEST, REPOSITORY
+from tests.repository import ROOT
+from tests.upgrade.release import LATEST
 from tests.upgrade.samples import STORED, releases_with
 
-CHANGELOG = (REPOSITORY / "CHANGELOG.md").read_text()
+CHANGELOG = (ROOT / "CHANGELOG.md").read_text()
 RELEASED = re.findall(r"^(?:##|\|) ([\d.]+) ", CHANGELOG, re.MULTILINE)
 STORED_BYTES_MAX = 2_000_000
 """For one release. Every clone has the samples of all releases, for ever."""

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
 from ottla import __version__
 from ottla.model.metadata_levels import LEVEL_MIN, VERSIONS
+from tests.repository import ROOT
 from tests.upgrade.samples import releases_with
 
-ROOT = Path(__file__).resolve().parents[2]
 UPGRADING = ROOT / "docs" / "upgrading.md"
 
 OLD_RELEASES = "|".join(

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-from pathlib import Path
 
 import confluent_kafka
 import pytest
@@ -15,11 +14,12 @@ from ottla.client.blocking import Admin, Producer
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.ports import HeldPort
+from tests.repository import ROOT
 from tests.tracing.receiver import receiving
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(120)]
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "monitoring.md"
+PAGE = ROOT / "docs" / "monitoring.md"
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 SAMPLED = [("traceparent", f"00-{TRACE}-{PARENT}-01".encode())]
 

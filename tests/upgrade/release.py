@@ -23,8 +23,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-REPOSITORY: Final = Path(__file__).parents[2]
-INSTALLED: Final = REPOSITORY / ".releases"
+from tests.repository import ROOT
+
+INSTALLED: Final = ROOT / ".releases"
 FILES: Final = ("ottla", "pyproject.toml", "constraints.txt")
 
 
@@ -63,7 +64,7 @@ class Release:
         INSTALLED.mkdir(exist_ok=True)
         ready = self.directory / ".ready"
         # The layer is only right for the environment that it was made over.
-        made_for = f"{self.commit}\n{sys.prefix}\n{(REPOSITORY / 'constraints.txt').read_text()}"
+        made_for = f"{self.commit}\n{sys.prefix}\n{(ROOT / 'constraints.txt').read_text()}"
         with (INSTALLED / f"{self.version}.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not ready.exists() or ready.read_text() != made_for:
@@ -79,7 +80,7 @@ class Release:
                 f"Ottla {self} is commit {self.commit}, and git is not installed"
             )
         archive = subprocess.run(
-            ["git", "-C", REPOSITORY, "archive", self.commit, *FILES],
+            ["git", "-C", ROOT, "archive", self.commit, *FILES],
             capture_output=True,
             check=False,
         )
@@ -103,7 +104,7 @@ class Release:
         )
 
     def _install_dependencies(self) -> None:
-        if _pins(self.directory) <= _pins(REPOSITORY):
+        if _pins(self.directory) <= _pins(ROOT):
             return  # pip takes seconds to find that out
         project = tomllib.loads((self.directory / "pyproject.toml").read_text())["project"]
         pip = [self.python, "-m", "pip", "install", "--disable-pip-version-check"]

@@ -20,10 +20,11 @@ from ottla.client.blocking import Consumer
 from ottla.model.replacing import replace
 from ottla.testing.broker_process import Child, Launcher
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.upgrade.release import REPOSITORY, Release
+from tests.repository import ROOT
+from tests.upgrade.release import Release
 
 STATES: Final = Path(__file__).with_name("states")
-STREAMS_PYTHON: Final = REPOSITORY / ".venv-streams" / "bin" / "python"
+STREAMS_PYTHON: Final = ROOT / ".venv-streams" / "bin" / "python"
 PROGRAM_TIMEOUT_S: Final = 300.0
 """A busy machine is not a broken cluster."""
 
@@ -116,7 +117,7 @@ def finish(program: subprocess.Popen[str]) -> Any:
     return json.loads(output.splitlines()[-1])
 
 
-NEW: Final = Version(__version__, Path(sys.executable), REPOSITORY)
+NEW: Final = Version(__version__, Path(sys.executable), ROOT)
 """The working tree."""
 
 

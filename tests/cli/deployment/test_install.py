@@ -21,6 +21,7 @@ from ottla.security.expiry import DAY_MS
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import read_voters
 from tests.cli.deployment.servers import LocalServer, join_file_of, loopback_names
+from tests.repository import ROOT
 
 GIB = 1 << 30
 
@@ -273,7 +274,7 @@ def test_plan_of_an_earlier_release_gives_a_large_server_all_brokers_that_fit(tm
 
 
 def test_unit_has_the_limits_of_the_unit_of_one_broker():
-    by_hand = (Path(__file__).parents[3] / "systemd" / "ottla.service").read_text()
+    by_hand = (ROOT / "systemd" / "ottla.service").read_text()
     missing = {*by_hand.splitlines()} - {*unit_text().splitlines()}
 
     assert {line.partition("=")[0] for line in missing if not line.startswith("#")} == {

@@ -3,7 +3,6 @@
 import json
 import re
 import shutil
-from pathlib import Path
 
 import pytest
 
@@ -14,6 +13,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from ottla.client.profile import load_profile
 from tests.cli.deployment.servers import join_file_of, loopback_names
+from tests.repository import ROOT
 
 
 def plan(*arguments):
@@ -158,7 +158,7 @@ def test_only_host_names_and_addresses_are_servers(name, workstation):
 def test_neither_help_nor_page_needs_the_words_of_brokers(capsys):
     for command in ([], ["plan"], ["install"], ["restart"], ["run"]):
         assert run(["server", *command, "--help"]) == 0
-    page = (Path(__file__).parents[3] / "docs" / "servers.md").read_text()
+    page = (ROOT / "docs" / "servers.md").read_text()
 
     assert re.findall(r"(?i)voter|listener|\brack|quorum", capsys.readouterr().out + page) == []
 

@@ -6,12 +6,12 @@ Each case runs this file as a program, in a network namespace of its own.
 import asyncio
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from tests.client.transports.clients import Transport
 from tests.client.transports.test_links import transfer
+from tests.repository import ROOT
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(120)]
 
@@ -22,7 +22,7 @@ def in_shaped_network(queue_bytes, *command):
     shaper = f"tc qdisc add dev lo root tbf rate 1mbit burst 3000 limit {queue_bytes}"
     script = f'ip link set lo up mtu 1500 gso_max_size 1500 && {shaper} && "$@" && tc -s qdisc'
     arguments = ["unshare", "--net", "sh", "-c", script, "sh", *command]
-    root = Path(__file__).parents[3]
+    root = ROOT
     return subprocess.run(arguments, cwd=root, capture_output=True, text=True, check=False)
 
 

@@ -17,8 +17,8 @@ from ottla import client
 from ottla.client import blocking
 from ottla.client.serialization import deserializer_for, to_bytes
 from ottla.client.settings import COMPRESSION_CODECS, REQUIRED_ACKS, Acks, CompressionType
+from tests.repository import ROOT
 
-ROOT = Path(__file__).parents[3]
 PROGRAMS = Path(__file__).with_name("programs")
 
 for_each_client = pytest.mark.parametrize(

@@ -8,7 +8,8 @@ from tests.company.feature import OFFICER, SHOP, Feature, absence, step
 from tests.company.features.tables import CUSTOMERS, PREFIX
 from tests.company.model import compare, customer_of, markers_in
 from tests.company.search import search_files
-from tests.company.site import ROOT, Program
+from tests.company.site import Program
+from tests.repository import ROOT
 
 GROUP = "stats"
 CLICKS, VISITS, UNMATCHED = "clicks", "visits", f"unmatched__{GROUP}"

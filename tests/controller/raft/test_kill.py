@@ -17,8 +17,8 @@ from ottla.runtime.posix import PosixFileSystem
 from ottla.runtime.system_clock import SystemClock
 from tests.controller.raft.cluster import Machine
 from tests.controller.raft.network import NoPeers
+from tests.repository import ROOT
 
-ROOT = Path(__file__).parents[3]
 ROUNDS = 3
 ACKNOWLEDGED_MIN = 300
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import io
 import socket
 import struct
 from typing import Any
 
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.messages import alter_client_quotas as alter
-from ottla.wire.messages import describe_client_quotas as describe
+from kio.index import load_response_from_request
+from kio.schema.alter_client_quotas.v1 import request as alter
+from kio.schema.describe_client_quotas.v1 import request as describe
+from kio.serial import entity_reader, entity_writer
 
 
 def set_quotas(kafka: str) -> None:
@@ -22,21 +22,22 @@ def set_quotas(kafka: str) -> None:
     ]
     request = alter.AlterClientQuotasRequest(
         entries=[
-            alter.RequestEntryData(
-                entity=[alter.RequestEntityData(entity_type=t, entity_name=n) for t, n in entity],
-                ops=[alter.OpData(key="producer_byte_rate", value=1e9 + number)],
+            alter.EntryData(
+                entity=[alter.EntityData(entity_type=t, entity_name=n) for t, n in entity],
+                ops=[alter.OpData(key="producer_byte_rate", value=1e9 + number, remove=False)],
             )
             for number, entity in enumerate(entities)
-        ]
+        ],
+        validate_only=False,
     )
-    response = _ask(kafka, ApiKey.ALTER_CLIENT_QUOTAS, 1, request)
+    response = _ask(kafka, request)
     assert [entry.error_code for entry in response.entries] == [0, 0, 0], response
 
 
 def quotas(kafka: str) -> list[Any]:
     """Return all quotas, in one order."""
     request = describe.DescribeClientQuotasRequest(components=[], strict=False)
-    response = _ask(kafka, ApiKey.DESCRIBE_CLIENT_QUOTAS, 1, request)
+    response = _ask(kafka, request)
     assert response.error_code == 0, response
     return sorted(
         (
@@ -50,12 +51,22 @@ def quotas(kafka: str) -> list[Any]:
     )
 
 
-def _ask(kafka: str, api_key: ApiKey, version: int, request: Any) -> Any:
+def _ask(kafka: str, request: Any) -> Any:
+    header = request.__header_schema__(
+        request_api_key=request.__api_key__,
+        request_api_version=request.__version__,
+        correlation_id=1,
+        client_id="state",
+    )
+    sent = io.BytesIO()
+    for part in (header, request):
+        entity_writer(type(part))(sent, part)
     host, _, port = kafka.partition(",")[0].rpartition(":")
     with socket.create_connection((host, int(port)), timeout=30) as connection:
-        connection.sendall(b"".join(write_request_frame(api_key, version, 1, "state", request)))
+        connection.sendall(struct.pack(">i", sent.tell()) + sent.getvalue())
         stream = connection.makefile("rb")
         (size,) = struct.unpack(">i", stream.read(4))
-        frame = memoryview(stream.read(size))
-        _, position = read_response_header(api_key, version, frame)
-        return read_response(api_key, version, frame, position)
+        frame = stream.read(size)
+    response = load_response_from_request(request)
+    _, header_size = entity_reader(response.__header_schema__)(frame, 0)
+    return entity_reader(response)(frame, header_size)[0]

@@ -16,11 +16,13 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import subprocess
 import sys
 
 from confluent_kafka import Consumer as KafkaConsumer
 from confluent_kafka import Producer as KafkaProducer
 from confluent_kafka import TopicPartition as KafkaPartition
+from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka_quotas import set_quotas
 from levels import additions
 from raw_batches import append
@@ -34,8 +36,6 @@ from ottla.client import (
     NewTopic,
     TopicPartition,
 )
-from ottla.config.topic_settings import TOPIC_SETTINGS
-from ottla.record.builder import BatchBuilder
 
 SETTINGS = {
     "cleanup.policy": "compact",
@@ -136,11 +136,19 @@ async def read_as_group(servers: str) -> None:
 
 async def produce_as(admin: Admin, producer_id: int, sequence: int) -> dict[str, object]:
     """Append a batch of an idempotent producer, and return it with its offset."""
-    builder = BatchBuilder(producer_id=producer_id, producer_epoch=0, base_sequence=sequence)
+    builder = DefaultRecordBatchBuilder(
+        magic=2,
+        compression_type=0,
+        is_transactional=False,
+        producer_id=producer_id,
+        producer_epoch=0,
+        base_sequence=sequence,
+        batch_size=1000,
+    )
     for number in range(3):
         value = b"%d" % (sequence + number)
-        builder.append(key=None, value=value, timestamp_ms=1_700_000_000_000)
-    batch = builder.build()
+        builder.append(number, timestamp=1_700_000_000_000, key=None, value=value, headers=[])
+    batch = bytes(builder.build())
     offset = await append(admin, "idempotent", batch)
     return {"batch": base64.b64encode(batch).decode(), "offset": offset}
 
@@ -182,8 +190,14 @@ async def write_more(servers: str, kafka: str, brokers: int, sequence: int) -> N
         await begin_move(admin, brokers)
 
 
+def topic_settings() -> set[str]:
+    """Return the topic settings that the running version has."""
+    command = [sys.executable, "-m", "ottla", "settings", "--topics", "--json"]
+    return {row["setting"] for row in json.loads(subprocess.check_output(command))}
+
+
 async def write(servers: str, kafka: str, brokers: int) -> None:
-    assert SETTINGS.keys() >= {row.key for row in TOPIC_SETTINGS.values()}, "a setting is left out"
+    assert SETTINGS.keys() >= topic_settings(), "a setting is left out"
     async with Admin(servers) as admin:
         replicas = min(brokers, 3)
         await admin.create_topics(
@@ -216,7 +230,7 @@ async def write(servers: str, kafka: str, brokers: int) -> None:
 
 
 async def main(servers: str, kafka: str, level: int, brokers: int, sequence: int = 0) -> None:
-    for key in SETTINGS.keys() - {row.key for row in TOPIC_SETTINGS.values()}:
+    for key in SETTINGS.keys() - topic_settings():
         del SETTINGS[key]  # It is newer than the version that runs this.
     if sequence and brokers > 1:
         await finish_move(servers)
