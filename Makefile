@@ -205,7 +205,7 @@ layers: $(READY)     ## who may import whom
 tidy: $(READY)       ## sizes of files and functions, units in names, unused modules
 	@$(PYTEST) tests/tidy
 
-proto: $(READY)      ## generate ottla/v1 from proto/, ottla/wire/messages from Kafka's schema, and the blocking Admin
+proto: $(READY)      ## generate ottla/v1 from proto/, ottla/common/wire/messages from Kafka's schema, and the blocking Admin
 	@$(PY) scripts/generate_protos.py
 	@$(PY) scripts/generate_messages.py
 	@$(PY) scripts/generate_blocking_admin.py
@@ -270,8 +270,9 @@ monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
 	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
 	@$(PYTEST) tests/monitoring
 
-simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual
-	@$(PY) -m ottla simulate --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE))
+simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual FAULT=list VERBOSE=1 JOBS=2
+	@$(PY) -m simulation --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE)) \
+	  $(if $(FAULT),--fault $(FAULT)) $(if $(VERBOSE),--verbose) $(if $(JOBS),--jobs $(JOBS))
 
 chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
 	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))

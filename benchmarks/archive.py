@@ -38,7 +38,7 @@ from compat.verdict import NotAvailableError
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
 from ottla.cluster.replicas.archive.cache import DOWNLOADS_AT_ONCE
-from ottla.runtime.stores import open_blocking_store
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.testing.cluster_processes import ClusterProcesses
 
 RECORD_BYTES: Final = 10_000

@@ -26,7 +26,7 @@ from compat.checkout import commit_if_clean
 from compat.installation import ROOT
 from ottla.client import Admin, NewTopic
 from ottla.client.admin.session import session_of
-from ottla.record.builder import BatchBuilder
+from ottla.common.record.builder import BatchBuilder
 from ottla.testing.broker_process import BrokerProcess
 from ottla.v1 import log_pb2
 

@@ -22,14 +22,14 @@ from contextlib import suppress
 from typing import Any, Final
 from uuid import UUID
 
+from ottla.common.record.batch import BASE_BYTES, STAMPED, read_header
+from ottla.common.runtime.files import Buffer
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_request
+from ottla.common.wire.frames import read_request_header, write_response_frame
+from ottla.common.wire.messages import api_versions, fetch, list_offsets, metadata, produce
+from ottla.common.wire.writer import BY_REFERENCE_BYTES_MIN
 from ottla.model.limits import FOLLOWER_CACHED_BYTES
-from ottla.record.batch import BASE_BYTES, STAMPED, read_header
-from ottla.runtime.files import Buffer
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_request
-from ottla.wire.frames import read_request_header, write_response_frame
-from ottla.wire.messages import api_versions, fetch, list_offsets, metadata, produce
-from ottla.wire.writer import BY_REFERENCE_BYTES_MIN
 
 HOST: Final = "127.0.0.1"
 

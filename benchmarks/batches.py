@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 
-from ottla.record.builder import BatchBuilder
+from ottla.common.record.builder import BatchBuilder
 
 
 def ready_made_batch(*, batch_bytes: int, record_bytes: int) -> tuple[bytes, int]:

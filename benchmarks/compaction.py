@@ -21,10 +21,10 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.cluster.replicas.compaction.messages import CompactionJob, JobFinished
 from ottla.cluster.replicas.compaction.worker import work
+from ottla.common.record.batch import RecordBatch, restamped
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.administration import ConfigChange, ConfigResource
-from ottla.record.batch import RecordBatch, restamped
-from ottla.record.builder import BatchBuilder
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.rules import CompactionRules, SegmentToCompact
 from ottla.testing.broker_process import BrokerProcess
 

@@ -20,10 +20,10 @@ from pathlib import Path
 from benchmarks.report import HEADING, Figure
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
-from ottla.console.clients import IDLE_S
-from ottla.console.pace import PAUSE_HEADER, REFRESH_HEADER
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.tools.console.clients import IDLE_S
+from ottla.tools.console.pace import PAUSE_HEADER, REFRESH_HEADER
 
 TOPICS = 20
 SETTLE_S = 5

@@ -17,8 +17,8 @@ from benchmarks.sizes import Sizes
 from benchmarks.systems.bare_brokers import BareBrokers
 from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import HOST, PATIENCE_S
-from ottla.runtime.posix import raise_open_files_limit
-from ottla.wire.api_keys import ApiKey
+from ottla.common.runtime.posix import raise_open_files_limit
+from ottla.common.wire.api_keys import ApiKey
 
 FEW: Final = 50
 IN_TURN: Final = 1_000

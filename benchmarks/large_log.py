@@ -29,9 +29,9 @@ from benchmarks.report import Figure, percentile
 from benchmarks.sizes import Sizes
 from benchmarks.storage import open_log
 from benchmarks.systems.ottla_brokers import Ottla
+from ottla.common.record.batch import split_batches
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from ottla.storage.log.log import PartitionLog
 
 RECORD_BYTES: Final = 1_000

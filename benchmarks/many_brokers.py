@@ -45,7 +45,9 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.controller import GrpcRemoteControllers
 from ottla.cluster.rpc.probes import ProbesServicer
 from ottla.cluster.rpc.quorum import dial_quorum
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.intervals import beat_after_s
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.agreement import BrokerView
 from ottla.controller.raft.messages import AppendRequest, AppendResponse
 from ottla.controller.requests import RegisterBroker, Request, UnfenceBroker
@@ -53,8 +55,6 @@ from ottla.controller.state_machine import MetadataStateMachine
 from ottla.model.delays import Delays
 from ottla.model.errors import RetriableError
 from ottla.model.ids import BrokerEpoch, BrokerId, MetadataOffset
-from ottla.runtime.intervals import beat_after_s
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1.controller_pb2 import ControllerResponse
 
 HOST = "127.0.0.1"

@@ -19,9 +19,9 @@ from benchmarks.batches import ready_made_batch
 from benchmarks.grpc_streams import CHANNEL_OPTIONS
 from benchmarks.report import Figure
 from ottla.client import Admin, NewTopic, Producer
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.records import record_bytes
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.records import record_bytes
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import log_pb2, log_pb2_grpc
 

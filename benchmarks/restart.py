@@ -11,10 +11,10 @@ from uuid import uuid4
 from benchmarks.report import Figure
 from ottla.client import LATEST, NewTopic
 from ottla.client.blocking import Admin, Producer
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import LeaderEpoch, TopicPartition
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.contents import JOURNAL_FILE_BYTES

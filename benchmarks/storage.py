@@ -15,9 +15,9 @@ from pathlib import Path
 from benchmarks.batches import ready_made_batch
 from benchmarks.machine import BATCH_BYTES, MIB
 from benchmarks.report import Figure
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
-from ottla.record.batch import split_batches
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
 

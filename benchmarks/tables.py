@@ -36,7 +36,7 @@ from compat.installation import ROOT
 from ottla import tables
 from ottla.client import NewTopic, SchemaRegistry
 from ottla.client.blocking import Admin, Consumer, Producer
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.model import Schema, SchemaType
 from ottla.testing.broker_process import BrokerProcess
 
 PARTITIONS: Final = 4

@@ -25,8 +25,8 @@ from ottla.client.schemas.reading import SchemaLookups, SchemaPendingError, Type
 from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.serialization import deserializer_for
 from ottla.client.settings import ConsumerSettings, ProducerSettings
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
-from ottla.schemas.parsing import parse_protobuf
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.parsing import parse_protobuf
 from ottla.testing.broker_process import BrokerProcess
 
 ROUNDS = 25

@@ -6,10 +6,10 @@ import shutil
 from collections.abc import Callable, Mapping
 
 from compat.verdict import NotAvailableError, SetupFailedError, download_error
-from ottla.connect.errors import ConnectError
-from ottla.connect.jars import cache_directory, install_jars
-from ottla.connect.java import find_java
-from ottla.connect.plugin import build_plugin
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.jars import cache_directory, install_jars
+from ottla.tools.connect.java import find_java
+from ottla.tools.connect.plugin import build_plugin
 
 
 def ensure_connect(environment: Mapping[str, str], say: Callable[[str], None]) -> str:

@@ -30,7 +30,7 @@ _WRONG_CHECKSUM: Final = re.compile(
     r"|Checksum validation failed"  # Maven
     r"|Hash Sum mismatch|File has unexpected size"  # apt
     r"|verification failed for digest|unexpected commit digest"  # Docker
-    r"|its SHA-256 is",  # ottla.connect
+    r"|its SHA-256 is",  # ottla.tools.connect
     re.IGNORECASE,
 )
 _UNAVAILABLE: Final = re.compile(

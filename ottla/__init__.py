@@ -2,13 +2,12 @@
 
 Read in this order:
 
-* ``model`` and ``record``: the values, and the bytes of a batch.
+* ``model`` and ``common``: the values, and what all other packages share.
 * ``storage`` and ``replication``: one partition's log, and how its replicas agree.
 * ``controller`` and ``coordinator``: the state machines of the metadata, and of groups and
   transactions.
-* ``cluster`` runs all of these, ``kafka`` and ``grpc_api`` serve it, and ``broker`` connects the
-  parts.
-* ``client`` and ``cli``: what users call. ARCHITECTURE.md describes the other packages.
+* ``cluster`` runs all of these, and ``broker`` assembles and serves them.
+* ``client``, ``cli`` and ``tools``: what users call. ARCHITECTURE.md has the whole tree.
 """
 
 __version__ = "0.8.0"

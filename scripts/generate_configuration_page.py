@@ -1,7 +1,8 @@
 """Write the tables of ``docs/configuration.md`` from the tables in the code, or check them.
 
-They are made of ``ottla/config/settings.py`` and ``ottla/config/topic_settings.py``. The Helm
-chart gets the names of the settings, so that it can reject a misspelt one.
+They are made of ``ottla/common/config/brokers/settings.py`` and
+``ottla/common/config/topic_settings.py``. The Helm chart gets the names of the settings, so that it
+can reject a misspelt one.
 
 The page omits the values that a setting's name, default and description imply. ``ottla settings``
 and the error for a wrong value state them exactly.
@@ -15,12 +16,12 @@ from collections.abc import Iterable, Iterator
 
 from page_tables import DOCS, run, table
 
-from ottla.config.broker_setting import BrokerSetting, Section
-from ottla.config.group_settings import OF_ONE_GROUP
-from ottla.config.keeping import DELETING
-from ottla.config.settings import SETTINGS, UNIT_ROWS
-from ottla.config.share_settings import SHARE_GROUP_ONLY_ROWS
-from ottla.config.topic_settings import (
+from ottla.common.config.brokers.broker_setting import BrokerSetting, Section
+from ottla.common.config.brokers.group_settings import OF_ONE_GROUP
+from ottla.common.config.brokers.keeping import DELETING
+from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+from ottla.common.config.brokers.share_settings import SHARE_GROUP_ONLY_ROWS
+from ottla.common.config.topic_settings import (
     INERT_SETTINGS,
     INT32_MAX,
     INT64_MAX,

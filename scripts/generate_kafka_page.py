@@ -11,12 +11,12 @@ from typing import cast
 
 from page_tables import DOCS, run
 
+from ottla.broker.kafka.apis import all_apis
+from ottla.broker.kafka.handling import ServedApi
 from ottla.cluster.api.services import Services
-from ottla.kafka.apis import all_apis
-from ottla.kafka.handling import ServedApi
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.wire.api_keys import ApiKey
 from ottla.model.ids import BrokerId
-from ottla.runtime.system_clock import SystemClock
-from ottla.wire.api_keys import ApiKey
 
 
 class _NeverAsked:

@@ -1,9 +1,9 @@
-"""Generate ``ottla/wire/messages`` from the schema that kio carries, or check that it is fresh.
+"""Generate ``ottla/common/wire/messages`` from kio's schema, or check that it is fresh.
 
 kio has one class for each version of each message, generated from Kafka's own definitions. Here
 they are folded into one class a message with the union of the fields; how they differ becomes
-the table from which ``ottla.wire.codec`` compiles. kio itself is needed only here and in tests
-(docs/design-decisions.md).
+the table from which ``ottla.common.wire.codec`` compiles. kio itself is needed only here and in
+tests (docs/design-decisions.md).
 
 Names differ from kio's in two ways: times end in ``_ms``, as in Kafka's definitions, and if a
 request and its response have structures of one name, those are prefixed with ``Request`` and
@@ -28,7 +28,7 @@ from kio.schema.index import api_key_map, schema_name_map
 from kio.static.constants import EntityType
 
 ROOT = Path(__file__).resolve().parent.parent
-GENERATED = ROOT / "ottla" / "wire" / "messages"
+GENERATED = ROOT / "ottla" / "common" / "wire" / "messages"
 
 CLIENT_APIS = (
     *range(4),
@@ -319,7 +319,7 @@ def module_of(definitions: list[Definition]) -> str:
         lines += ["from msgspec import field", ""]
     no_uuid = "NO_UUID, " if "NO_UUID" in text else ""
     imported = f"{no_uuid}{buffer}Field, GeneratedMessage"
-    lines += [f"from ottla.wire.schema import {imported}"]
+    lines += [f"from ottla.common.wire.schema import {imported}"]
     return "\n".join([*lines, text, ""])
 
 
@@ -332,7 +332,7 @@ def catalogue_of(apis: dict[int, tuple[str, Definition, Definition]]) -> str:
         "",
         "from typing import Final",
         "",
-        "from ottla.wire.schema import Api",
+        "from ottla.common.wire.schema import Api",
         "",
         "APIS: Final = {",
     ]
@@ -374,7 +374,8 @@ def main() -> int:
     )
     if check and stale:
         print(
-            f"stale in ottla/wire/messages: {', '.join(stale)}; run `make proto`", file=sys.stderr
+            f"stale in ottla/common/wire/messages: {', '.join(stale)}; run `make proto`",
+            file=sys.stderr,
         )
         return 1
     GENERATED.mkdir(exist_ok=True)

@@ -30,7 +30,7 @@ UPPER_CASE = re.compile(r"[A-Z][A-Z0-9]*(_[A-Z0-9]+)*")
 
 def main() -> int:
     """Print the problems; return 1 if there are any."""
-    wiring = (ROOT / "ottla" / "grpc_api").glob("*.py")
+    wiring = (ROOT / "ottla" / "broker" / "grpc").glob("*.py")
     found = list(problems(ROOT / "proto", "".join(path.read_text() for path in wiring)))
     for problem in found:
         print(problem, file=sys.stderr)

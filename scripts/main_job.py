@@ -58,7 +58,7 @@ with blocking.Admin(sys.argv[1]) as admin:
 
 GROWING_HEAP = """
 import gc, sys, time
-from ottla.runtime.garbage_collection import freeze_survivors
+from ottla.common.runtime.garbage_collection import freeze_survivors
 gc.freeze()
 if sys.argv[1] == "hooked":
     freeze_survivors()
@@ -332,8 +332,8 @@ def with_elasticsearch(address: str) -> None:
 
 def with_loader(_: str) -> None:
     """Load the loader with its driver and its decoders."""
-    import_module("ottla.loading.loader")
-    import_module("ottla.loading.schema_shapes")
+    import_module("ottla.tools.loading.loader")
+    import_module("ottla.tools.loading.schema_shapes")
 
 
 def with_postgresql(_: str) -> None:

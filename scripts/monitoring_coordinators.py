@@ -6,7 +6,7 @@ from typing import Final
 
 from monitoring_types import WARNING, Alert, Signal
 
-from ottla.health.coordinator_checks import MEMORY_RATIO_WARNING
+from ottla.tools.health.coordinator_checks import MEMORY_RATIO_WARNING
 
 COORDINATOR_SIGNALS: Final = (
     Signal(

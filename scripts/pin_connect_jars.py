@@ -1,4 +1,4 @@
-"""Pin the jars of ``ottla connect`` in ``ottla/connect/jars.txt``: versions and SHA-256.
+"""Pin the jars of ``ottla connect`` in ``ottla/tools/connect/jars.txt``: versions and SHA-256.
 
 For newer versions, change them below and run this. It needs Apache Maven.
 """
@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-LOCK = ROOT / "ottla" / "connect" / "jars.txt"
+LOCK = ROOT / "ottla" / "tools" / "connect" / "jars.txt"
 
 KAFKA = "4.4.0"
 WANTED = {

@@ -1,6 +1,6 @@
 """Builds record batches for tests."""
 
-from ottla.record.builder import BatchBuilder
+from ottla.common.record.builder import BatchBuilder
 
 TIMESTAMP_MS = 1_700_000_000_000
 

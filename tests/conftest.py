@@ -12,7 +12,7 @@ import pytest
 from hypothesis import settings
 
 from ottla.client.loop_thread import report_exception
-from ottla.runtime.scheduler import SLICE_S, Scheduler
+from ottla.common.runtime.scheduler import SLICE_S, Scheduler
 from tests.unheard import no_exception_is_lost
 
 # A property test may take as long as a busy machine makes it.

@@ -2,12 +2,12 @@
 
 import grpc
 
-from ottla.backup.batches import runs
 from ottla.client import NewTopic
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.builder import BatchBuilder
 from ottla.storage.chunks.batches import contiguous
+from ottla.tools.backup.batches import runs
 from ottla.v1.backups_pb2 import MirrorReport, RestoreBatchesRequest
 from ottla.v1.backups_pb2_grpc import BackupsStub
 

@@ -1,8 +1,8 @@
 """Builds erasures as the controller records them, and batches with several keys."""
 
-from ottla.erasing.digests import digests_of
+from ottla.common.erasing.digests import digests_of
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.erasures import SALT_BYTES, Erasure, PartitionReach, TopicReach
-from ottla.record.builder import BatchBuilder
 from tests.batches import TIMESTAMP_MS
 
 

@@ -1,7 +1,7 @@
 """Builds erasures, and applies them to a :class:`tests.cluster.world.World`."""
 
 from ottla.cluster.replicas.erasure.replica_eraser import ReplicaEraser
-from ottla.erasing.digests import digests_of
+from ottla.common.erasing.digests import digests_of
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from tests.cluster.compactions import CompactionsHere, compactor_of
 

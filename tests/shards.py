@@ -14,7 +14,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 from _pytest.unraisableexception import collect_unraisable
 
-from ottla.runtime.memory import keep_freed_memory
+from ottla.common.runtime.memory import keep_freed_memory
 from tests.unheard import no_exception_is_lost
 
 

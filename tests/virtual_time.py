@@ -3,7 +3,7 @@
 from concurrent.futures import Executor, Future
 from functools import wraps
 
-from ottla.simulation.loop import run_in_virtual_time
+from simulation.loop import run_in_virtual_time
 
 
 def in_virtual_time(test):

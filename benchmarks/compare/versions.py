@@ -16,7 +16,7 @@ from typing import Final
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.systems.ottla_brokers import Ottla
 from compat.installation import ROOT
-from ottla.config.listeners import REPLICATION_LISTEN
+from ottla.common.config.brokers.listeners import REPLICATION_LISTEN
 
 _COMMITS: Final = ROOT / "build" / "bench-compare"
 """Unpacked commits stay here, with their bytecode."""
@@ -40,7 +40,8 @@ def ottla_of(name: str, source: str, python: str | None, directory: Path) -> typ
     compile_all = ("-m", "compileall", "-q", "-j0", f"{links}/ottla/")
     _output(*command, *compile_all, failure=f"{source} does not compile")
     version = f"{source} ({found.decode().strip()})"
-    settings = (links / "ottla" / "config" / "settings.py").read_text()
+    help_command = ("-m", "ottla", "settings", "--brokers")
+    settings = _output(*command, *help_command, failure=f"{source} lists no settings").decode()
     attributes = {"name": name, "version": version, "python": command}
     return type(
         name, (Ottla,), attributes | {"has_replication_port": REPLICATION_LISTEN in settings}

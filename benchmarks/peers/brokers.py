@@ -18,7 +18,7 @@ from benchmarks.peers.bench import Bench
 from benchmarks.peers.ordinary import PARTITIONS, franz_go
 from benchmarks.peers.table import Row, Sections
 from benchmarks.systems.ottla_brokers import Ottla
-from ottla.metrics.load import LOAD_WINDOW_MS
+from ottla.common.metrics.load import LOAD_WINDOW_MS
 
 SIZES: Final = (3, 6, 12, 24)
 SERVERS: Final = 3

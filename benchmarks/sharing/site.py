@@ -24,8 +24,8 @@ from benchmarks.systems.ottla_brokers import Ottla
 from benchmarks.systems.system import PATIENCE_S, addresses_of
 from ottla.client import Admin, OttlaError, blocking
 from ottla.client.admin.session import session_of
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.replacing import replace
-from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2
 
 _RECORDS_PER_PARTITION: Final = 16_000

@@ -18,7 +18,7 @@ from confluent_kafka import KafkaException, admin
 
 from benchmarks.load.tool import BenchmarkError, Load, build_for_kafka
 from benchmarks.systems.system import PATIENCE_S, System
-from ottla.security.certificates import Authority
+from ottla.common.security.certificates import Authority
 from ottla.testing.broker_process import free_port
 
 RULES: Final = 2_000

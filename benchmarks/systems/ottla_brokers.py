@@ -9,8 +9,8 @@ from benchmarks.load.tenants.target import Target
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from ottla import __version__
 from ottla.client import blocking
-from ottla.config.listeners import REPLICATION_LISTEN
-from ottla.security.broker_secret import create_secret_file
+from ottla.common.config.brokers.listeners import REPLICATION_LISTEN
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import free_port
 
 

@@ -1,4 +1,4 @@
-"""Money is moved between accounts, as :mod:`ottla.testing.transfers` describes.
+"""Money is moved between accounts, as :mod:`compat.exactly_once.transfers` describes.
 
 A reader of committed records looks again and again, while programs and brokers are killed. The
 markers of a transaction are written one after another, so it may see one half first; then the other
@@ -18,9 +18,9 @@ import confluent_kafka
 from confluent_kafka import TopicPartition
 
 from compat.exactly_once.programs import Programs, hurt
+from compat.exactly_once.transfers import Transfers, acknowledged
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.history import LAST_READER
-from ottla.testing.transfers import Transfers, acknowledged
+from simulation.checks.guarantees import LAST_READER
 
 ACCOUNTS: Final = 12
 PARTITIONS: Final = 6

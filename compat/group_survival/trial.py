@@ -19,7 +19,7 @@ from compat.group_survival.account import Account, Evidence, Window, judge
 from compat.group_survival.members import Group, Journal, Member
 from compat.group_survival.watching import Watching, Writing, ends_of, logged_offsets
 from compat.polling import holds_within
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.cluster_queries import ClusterQueries

@@ -13,13 +13,13 @@ import confluent_kafka
 from confluent_kafka import TopicPartition
 
 from ottla.cluster.coordination.coordinator.group_partitions import partition_number
-from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.wire.group_records import (
+from ottla.common.wire.group_records import (
     OffsetCommitKey,
     OffsetCommitValue,
     read_record_key,
     read_record_value,
 )
+from ottla.model.topic_names import CONSUMER_OFFSETS
 
 LOOK_EVERY_S: Final = 0.03
 ANSWER_WITHIN_S: Final = 2.0

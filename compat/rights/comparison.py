@@ -11,8 +11,8 @@ from compat.rights.messages import outcome
 from compat.rights.probes import SECRETS, Probe
 from compat.rights.server import Server
 from compat.rights.users import NOBODY
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import is_supported
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import is_supported
 
 _DISCONNECTED: Final = frozenset({"disconnected"})
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
 
 _LEFT_OUT: Final = {"replica_state", "forgotten_topics_data", "cursor", "assignments", "configs"}
 _NOT_REQUESTED: Final = -(2**31)

@@ -25,10 +25,10 @@ from compat.rights.server import (
     batch,
 )
 from compat.rights.users import EVERYTHING, GROUP, HIDDEN, TOPIC, TRANSACTIONAL_ID, USERS, User
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import request_class
 from ottla.model.acls import Operation, ResourceType
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import request_class
 
 BEFORE_LOGIN: Final = frozenset({"SASL_HANDSHAKE", "SASL_AUTHENTICATE"})
 """These establish who the user is, and every connection begins with them."""

@@ -14,13 +14,13 @@ from compat.rights.users import GROUP, HIDDEN, TOPIC, TRANSACTIONAL_ID, USERS
 from compat.secured import PASSWORD
 from compat.secured import USER as SUPER_USER
 from compat.verdict import SetupFailedError
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_response, request_class
+from ottla.common.wire.frames import read_response_header, write_request_frame
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.messages.create_acls import AclCreation, CreateAclsRequest
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from ottla.record.builder import BatchBuilder
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response, request_class
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.messages.create_acls import AclCreation, CreateAclsRequest
 
 INTERNAL_TOPICS: Final = (CONSUMER_OFFSETS, TRANSACTION_STATE)
 """Those that both servers have."""

@@ -1,4 +1,4 @@
-"""One broker: its components, and the order in which they start and stop.
+"""One broker: its three servers, and the order in which its components start and stop.
 
 Read in this order:
 
@@ -11,4 +11,5 @@ Read in this order:
   wait.
 * ``loop_watch.py`` and ``dismissal.py``: how a broker that cannot serve sends its clients
   elsewhere.
+* ``kafka``, ``grpc`` and ``http``: the servers, which translate requests into calls of services.
 """

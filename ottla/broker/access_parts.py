@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ottla.broker.grpc.callers import Callers
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.grpc.connections import Connections
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import QuotasService, Services
 from ottla.cluster.api.transactions import TransactionMarkersService
@@ -14,21 +17,18 @@ from ottla.cluster.serving.services.throttled_records import (
     ThrottledFetchService,
     ThrottledProduceService,
 )
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.entrances import grpc_needs_login
-from ottla.config.inter_broker_settings import SECRET_LOCATION
-from ottla.grpc_api.callers import Callers
-from ottla.grpc_api.calls import Calls
-from ottla.grpc_api.connections import Connections
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.entrances import grpc_needs_login
+from ottla.common.config.brokers.inter_broker_settings import SECRET_LOCATION
+from ottla.common.security.passwords import Credentials, Passwords
+from ottla.common.security.session import Sasl
 from ottla.model.errors import InvalidConfigError
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.security.passwords import Credentials, Passwords
-from ottla.security.session import Sasl
 from ottla.storage.directory.checkpoints import MetaProperties
 
 if TYPE_CHECKING:
-    from ottla.security.tokens import TokenVerifier
+    from ottla.common.security.tokens import TokenVerifier
 
 
 def authorizer_of(config: BrokerConfig, metadata: MetadataCache) -> Authorizer | None:
@@ -100,7 +100,7 @@ def sasl_of(
     """Return how clients of Kafka's protocol prove who they are, where listeners ask for that."""
     if not any(listener.has_sasl for listener in config.listeners.kafka):
         return None
-    from ottla.security.sasl import mechanisms  # noqa: PLC0415 -- few brokers do
+    from ottla.common.security.sasl import mechanisms  # noqa: PLC0415 -- few brokers do
 
     return Sasl(
         mechanisms(_passwords(metadata), tokens, config.access.mechanisms),
@@ -112,7 +112,7 @@ def tokens_of(config: BrokerConfig) -> TokenVerifier | None:
     """Return what checks tokens; both protocols share it, and so the provider's keys."""
     if config.access.tokens is None:
         return None
-    from ottla.security.tokens import TokenVerifier  # noqa: PLC0415 -- few brokers do
+    from ottla.common.security.tokens import TokenVerifier  # noqa: PLC0415 -- few brokers do
 
     return TokenVerifier(config.access.tokens)
 

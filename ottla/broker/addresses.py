@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 
 
 class BrokerAddresses(NamedTuple):

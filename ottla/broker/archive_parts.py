@@ -23,20 +23,20 @@ from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.maintenance import Maintenance
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.config.archive_settings import (
+from ottla.common.config.brokers.archive_settings import (
     ARCHIVE_CACHE_BYTES,
     ARCHIVE_DELETE_DELAY,
     ARCHIVE_LOCATION,
 )
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.settings import SETTINGS
-from ottla.metrics.instruments import Instruments
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.objects import StoreError
 from ottla.model.administration import ArchiveStatus
 from ottla.model.errors import InvalidConfigError
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.objects import StoreError
 
 STORE_FAILED: Final = Event("archive.store_failed", Severity.ERROR)
 

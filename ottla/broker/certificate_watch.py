@@ -15,15 +15,15 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.security.certificate_files import CertificateFiles, Current
+from ottla.common.security.expiry import DAY_MS, CertificateValidity, day, validities
 from ottla.model.errors import InvalidConfigError
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.certificate_files import CertificateFiles, Current
-from ottla.security.expiry import DAY_MS, CertificateValidity, day, validities
 
 if TYPE_CHECKING:
-    from ottla.security.certificate_checks import Defect
+    from ottla.common.security.certificate_checks import Defect
 
 CERTIFICATE_ENDS: Final = Event("tls.certificate_expiring", Severity.WARNING)
 CERTIFICATE_ENDED: Final = Event("tls.certificate_expired", Severity.ERROR)
@@ -70,7 +70,7 @@ class CertificateWatch:
         files = self._files
         if files is None:
             return
-        from ottla.security.certificate_checks import defects_of  # noqa: PLC0415 -- large
+        from ottla.common.security.certificate_checks import defects_of  # noqa: PLC0415 -- large
 
         def checked() -> Sequence[Defect]:
             found = defects_of(config, machine=machine)

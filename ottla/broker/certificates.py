@@ -6,9 +6,9 @@ import asyncio
 
 from ottla.broker.certificate_watch import CertificateWatch, read_validities
 from ottla.cluster.quorum.controller.registration import Membership
-from ottla.metrics.registry import BrokerMetrics
-from ottla.runtime.clock import Clock
-from ottla.security.certificate_files import CertificateFiles
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.runtime.clock import Clock
+from ottla.common.security.certificate_files import CertificateFiles
 
 
 class BrokerCertificates:

@@ -12,14 +12,14 @@ from typing import Final
 
 from ottla.broker.joining import until_controlled
 from ottla.broker.wiring import BrokerParts
-from ottla.config.access_settings import RESET_PROTECTION
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.entrances import is_closed
+from ottla.common.config.brokers.access_settings import RESET_PROTECTION
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.entrances import is_closed
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.requests import RecordDataProtection
 from ottla.model.data_protection import DataProtection
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
-from ottla.runtime.logging import Event, Severity, emit
 
 PROTECTION_REMOVED: Final = Event("access.protection_removed", Severity.WARNING)
 

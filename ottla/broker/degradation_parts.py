@@ -12,8 +12,8 @@ from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.replication.replica_fetcher import ReplicaFetcher
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.rpc.probes import LinkProbes
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.demotion_settings import demotes_automatically
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.demotion_settings import demotes_automatically
 from ottla.storage.directory.disk_probe import DiskProbe
 
 

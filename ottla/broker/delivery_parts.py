@@ -16,8 +16,8 @@ from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.serving.access.dead_letters import copy_refusal
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
-from ottla.config.broker_config import BrokerConfig
-from ottla.runtime.memory import memory_budget
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.runtime.memory import memory_budget
 
 
 def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> BrokerDeliveryService:

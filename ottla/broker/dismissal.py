@@ -5,7 +5,7 @@ stalled (:mod:`ottla.cluster.quorum.controller.stall_handoff`), which also suspe
 requests.
 
 * Writes fail with a retriable error, unless the partition has no other in-sync replica.
-* Calls that depend on the current leaders end (:mod:`ottla.grpc_api.calls`).
+* Calls that depend on the current leaders end (:mod:`ottla.broker.grpc.calls`).
 * Kafka clients are disconnected. No error would do: librdkafka and Java request metadata from a
   broker that they are connected to, and connect to another only when there is none.
 
@@ -21,16 +21,16 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.broker.control_wiring import ControlParts
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.kafka.network.server import KafkaServer
 from ottla.cluster.quorum.controller.stale_watch import StaleWatch
 from ottla.cluster.replicas.partitions.shared import Waiters
 from ottla.cluster.rpc.probes import get_standing
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.controller.staleness import NoResponse, Staleness, Standing
-from ottla.grpc_api.calls import Calls
-from ottla.kafka.network.server import KafkaServer
 from ottla.model.errors import DiskStalledError, StaleMetadataError
 from ottla.model.ids import BrokerId
-from ottla.runtime.tasks import TaskSupervisor
 
 DISCONNECT_FIRST_INTERVAL_MS: Final = 2_000
 DISCONNECT_INTERVAL_MAX_MS: Final = 12_000

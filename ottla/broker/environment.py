@@ -27,20 +27,20 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.signing import Sign
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
+from ottla.common.metrics.load import ThreadTimes, thread_times
+from ottla.common.runtime.databases import open_database
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.objects import ObjectStore
+from ottla.common.runtime.stores import open_store
+from ottla.common.runtime.worker import Worker, WorkerThread
+from ottla.common.schemas.model import SchemaChecker
+from ottla.common.security.certificate_files import CertificateFiles, Current
 from ottla.controller.degradation import Degradation
 from ottla.controller.raft.engine import RaftEngine
+from ottla.coordinator.delivery.machine import DeliveryMachine
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.transactions.shard import TransactionShard
-from ottla.delivery.machine import DeliveryMachine
-from ottla.metrics.load import ThreadTimes, thread_times
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.runtime.databases import open_database
-from ottla.runtime.files import FileSystem
-from ottla.runtime.objects import ObjectStore
-from ottla.runtime.stores import open_store
-from ottla.runtime.worker import Worker, WorkerThread
-from ottla.schemas.model import SchemaChecker
-from ottla.security.certificate_files import CertificateFiles, Current
 
 if TYPE_CHECKING:
     import sqlite3

@@ -23,7 +23,7 @@ from ottla.cluster.rpc.erasures import ErasurePeersServicer, get_log_ends, list_
 from ottla.cluster.serving.erasures.reach import led_here
 from ottla.cluster.serving.erasures.service import BrokerErasuresService
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.erasures import Holding
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage

@@ -15,11 +15,11 @@ from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.forwarding.leader import LocalLeader
 from ottla.cluster.serving.services.produce import BrokerProduceService
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
 from ottla.model.publishers import publisher_id
-from ottla.runtime.memory import memory_budget
 
 
 class ForwardingParts(Struct, frozen=True, kw_only=True):

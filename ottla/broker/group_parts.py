@@ -35,8 +35,8 @@ from ottla.cluster.rpc.lags import measure_remotely
 from ottla.cluster.rpc.share_state import RemoteShareState, ShareStateServicer
 from ottla.cluster.rpc.unread import UnreadRecordsServicer, find_unread_remotely
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.topic_history import TopicHistory

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import socket
 
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.grpc.certified_calls import CertifiedCalls
+from ottla.broker.grpc.listeners import GrpcListeners, Server
+from ottla.broker.grpc.server import GrpcServer
+from ottla.broker.grpc.tls_relay import TlsRelay
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.services import Services
 from ottla.cluster.rpc.follow.port import ReplicationPort
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.listeners import REPLICATION_NAMES, GrpcListener
-from ottla.grpc_api.calls import Calls
-from ottla.grpc_api.certified_calls import CertifiedCalls
-from ottla.grpc_api.listeners import GrpcListeners, Server
-from ottla.grpc_api.server import GrpcServer
-from ottla.grpc_api.tls_relay import TlsRelay
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.listeners import REPLICATION_NAMES, GrpcListener
 
 
 def grpc_servers(

@@ -10,25 +10,25 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.http.port.cross_site import CrossSiteGuard
+from ottla.broker.http.port.errors import headers_of
+from ottla.broker.http.port.server import Handler, Response
 from ottla.broker.http_login import HttpLogin
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import Services
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
-from ottla.grpc_api.calls import Calls
-from ottla.http.cross_site import CrossSiteGuard
-from ottla.http.errors import headers_of
-from ottla.http.server import Handler, Response
-from ottla.metrics.instruments import Instruments
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.posix import open_files_limit
 from ottla.model.errors import OttlaError
 from ottla.model.limits import GRPC_CALLS_MAX, KIB
-from ottla.runtime.posix import open_files_limit
 
 if TYPE_CHECKING:
+    from ottla.broker.http.api.converting import Converting
+    from ottla.broker.http.port.api import Api
     from ottla.cluster.api.schemas import SchemaService
-    from ottla.http.api import Api
-    from ottla.http_api.converting import Converting
-    from ottla.security.tokens import TokenVerifier
+    from ottla.common.security.tokens import TokenVerifier
 
 
 DESCRIPTORS_FOR_HTTP_SHARE: Final = 8
@@ -72,11 +72,11 @@ class HttpApis:
 
     def pubsub(self) -> Api:
         """Create the API that writes and reads records."""
-        from ottla.http.api import Api  # noqa: PLC0415
-        from ottla.http_api.keys.handlers import KeyHandlers  # noqa: PLC0415
-        from ottla.http_api.publishing import Publishing  # noqa: PLC0415
-        from ottla.http_api.routes import routes_of  # noqa: PLC0415
-        from ottla.http_api.subscribing import Subscribing  # noqa: PLC0415
+        from ottla.broker.http.api.keys.handlers import KeyHandlers  # noqa: PLC0415
+        from ottla.broker.http.api.publishing import Publishing  # noqa: PLC0415
+        from ottla.broker.http.api.routes import routes_of  # noqa: PLC0415
+        from ottla.broker.http.api.subscribing import Subscribing  # noqa: PLC0415
+        from ottla.broker.http.port.api import Api  # noqa: PLC0415
 
         memory, limits = self._calls.memory, self._config.connections
         body_bytes_max = min(limits.request_bytes_max, memory.budget.grpc_message_bytes)
@@ -110,7 +110,7 @@ class HttpApis:
 
     def registry(self, service: Callable[[], SchemaService], listen: Address) -> Api:
         """Create the API of the schema registry."""
-        from ottla.http_api.registry.routes import RegistryApi, routes_of  # noqa: PLC0415
+        from ottla.broker.http.api.registry.routes import RegistryApi, routes_of  # noqa: PLC0415
 
         login, memory = self._login(listen, is_enabled=True), self._calls.memory.requests
         return RegistryApi(routes_of(service), guard=self._guard, login=login, memory=memory)
@@ -149,7 +149,7 @@ class HttpApis:
 
 def registry_error(error: OttlaError) -> Response:
     """Return the registry's response to a request that its server rejects."""
-    from ottla.http_api.registry.messages import CONTENT_TYPE, error_json  # noqa: PLC0415
+    from ottla.broker.http.api.registry.messages import CONTENT_TYPE, error_json  # noqa: PLC0415
 
     return Response(*error_json(error), CONTENT_TYPE, tuple(headers_of(error)))
 

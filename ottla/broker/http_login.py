@@ -4,7 +4,7 @@ Such a port must never be the weakest way into a cluster, so it requires the mos
 requires:
 
 * a certificate, if gRPC clients need one;
-* a login or a certificate, as :mod:`ottla.config.entrances` decides;
+* a login or a certificate, as :mod:`ottla.common.config.brokers.entrances` decides;
 * TLS for passwords and tokens from other machines, unless the broker has no certificate and
   already takes them in plaintext.
 """
@@ -19,28 +19,28 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Final, cast
 
 from ottla.broker.access_parts import callers_of
+from ottla.broker.grpc.callers import Callers, Identified
+from ottla.broker.grpc.calls import CANCELLED, Calls, Interruptible
+from ottla.broker.http.port.client import Client
+from ottla.broker.http.port.errors import HttpRequestError
 from ottla.broker.metrics_login import AsCall
 from ottla.cluster.api.access import CALLER, CLIENT_ID
 from ottla.cluster.api.gate import SessionGate, StreamEnd
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.entrances import http_needs_login
-from ottla.config.http_api_settings import ENABLE
-from ottla.grpc_api.callers import Callers, Identified
-from ottla.grpc_api.calls import CANCELLED, Calls, Interruptible
-from ottla.http.client import Client
-from ottla.http.errors import HttpRequestError
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import OK
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.entrances import http_needs_login
+from ottla.common.config.brokers.http_api_settings import ENABLE
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.registry import OK
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import work_for
+from ottla.common.security.passwords import logged_reason
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import work_for
-from ottla.security.passwords import logged_reason
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
-    from ottla.security.tokens import TokenVerifier
+    from ottla.common.grpc.errors import Context
+    from ottla.common.security.tokens import TokenVerifier
 
 AUTHENTICATION_FAILED: Final = Event("http.authentication_failed", Severity.WARNING)
 
@@ -70,7 +70,7 @@ def _takes_plaintext_passwords(config: BrokerConfig) -> bool:
 
 
 class HttpLogin:
-    """See :class:`ottla.http.api.Login`. Requests count like gRPC calls, and share their limits."""
+    """The ``Login`` of the JSON APIs. Requests count like gRPC calls, and share their limits."""
 
     def __init__(
         self,

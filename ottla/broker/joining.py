@@ -14,14 +14,14 @@ from typing import Final
 from ottla.broker.wiring import (
     BrokerParts,
 )
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.requests import RegisterBroker
 from ottla.model.errors import (
     RequestTimedOutError,
     RetriableError,
 )
 from ottla.model.metadata_levels import LEVEL_MIN
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 WAITING_FOR_QUORUM = Event("broker.waiting_for_quorum", Severity.WARNING)
 

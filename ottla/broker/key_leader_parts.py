@@ -15,8 +15,8 @@ from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.shared import Waiters
 from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.serving.services.produce import BrokerProduceService
-from ottla.record.validation import RecordCheck
-from ottla.runtime.tasks import TaskSupervisor
+from ottla.common.record.validation import RecordCheck
+from ottla.common.runtime.tasks import TaskSupervisor
 
 if TYPE_CHECKING:
     from ottla.cluster.serving.forwarding.copy_gate import CopyGate

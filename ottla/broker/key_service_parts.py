@@ -13,9 +13,9 @@ from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.keys.routing import KeyRouter, LeaderCalls
 from ottla.cluster.serving.keys.service import BrokerKeysService, KeysHost
 from ottla.cluster.serving.publish.targets import Targets
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.memory import memory_budget
 
 
 def with_keys(

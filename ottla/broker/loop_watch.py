@@ -21,9 +21,9 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.intervals import until_next_beat_s
-from ottla.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.intervals import until_next_beat_s
+from ottla.common.runtime.logging import Event, Severity, emit
 
 CHECKS_PER_TIMEOUT: Final = 6
 INTERVAL_MIN_MS: Final = 500

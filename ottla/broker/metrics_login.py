@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING, cast
 from msgspec import Struct
 
 from ottla.broker.access_parts import authorizer_of, callers_of
+from ottla.broker.grpc.callers import Callers
+from ottla.broker.grpc.tls_relay import peer_name
+from ottla.broker.http.port.client import Client
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.serving.access.authorizer import Authorizer
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.entrances import metrics_need_login
-from ottla.grpc_api.callers import Callers
-from ottla.grpc_api.tls_relay import peer_name
-from ottla.http.client import Client
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.entrances import metrics_need_login
+from ottla.common.security.identity import authentication_of
 from ottla.model.acls import CLUSTER, Operation
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
-from ottla.security.identity import authentication_of
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
-    from ottla.security.tokens import TokenVerifier
+    from ottla.common.grpc.errors import Context
+    from ottla.common.security.tokens import TokenVerifier
 
 
 class MetricsLogin:

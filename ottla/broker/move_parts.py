@@ -10,9 +10,9 @@ from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.quorum.controller.replica_moves import MeasureDisks, ReplicaMoves
 from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.serving.services.replica_description import ReplicaDescription
-from ottla.config.addresses import Address
-from ottla.config.broker_config import catch_up_rate
-from ottla.config.fill_settings import fill_config
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import catch_up_rate
+from ottla.common.config.brokers.fill_settings import fill_config
 from ottla.controller.disk_usage import Disks, DiskUsage
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import BrokerImage, ClusterImage

@@ -10,9 +10,9 @@ from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.publish.service import BrokerPublishService, Following
 from ottla.cluster.serving.publish.targets import Targets
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.memory import memory_budget
 
 
 def with_publish(

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.listeners import GrpcListener
-from ottla.config.registry_settings import REGISTRY_LISTEN
-from ottla.http.server import HttpServer
+from ottla.broker.http.port.server import HttpServer
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.listeners import GrpcListener
+from ottla.common.config.brokers.registry_settings import REGISTRY_LISTEN
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.image import RegistryUrl
-from ottla.runtime.logging import Event, Severity, emit
 
 PORT_TAKEN: Final = Event("schemas.port_taken", Severity.WARNING)
 

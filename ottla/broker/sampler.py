@@ -16,23 +16,23 @@ from ottla.cluster.coordination.coordinator.lags import lags_for_history, sample
 from ottla.cluster.coordination.delivery.description import sample_delivery
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.replicas.partitions.lag_meter import LagMeter
-from ottla.config.broker_config import BrokerConfig
-from ottla.coordinator.transactions.metadata import TransactionMetadata
-from ottla.metrics.history import LAG_INTERVAL_MS, TRAFFIC_INTERVAL_MS, History
-from ottla.metrics.samples import (
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.metrics.history import LAG_INTERVAL_MS, TRAFFIC_INTERVAL_MS, History
+from ottla.common.metrics.samples import (
     BrokerSample,
     ClusterSample,
     DegradationSample,
     GroupLagSample,
     TransactionsSample,
 )
+from ottla.common.runtime.scheduler import paced
+from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.model.delays import Delays
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.model.replica_health import lagging_replicas, required_replicas
-from ottla.runtime.scheduler import paced
 
 HISTORY_PARTITIONS_MAX: Final = 1_000
 """Lags per sample of the history, which is taken even if nobody looks at it."""

@@ -21,13 +21,13 @@ from ottla.cluster.replicas.partitions.settings import SettingsOf
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.dead_letters import record_refusal
 from ottla.cluster.serving.contracts.learning import Contracts
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.record.builder import Headers
+from ottla.common.runtime.logging import Event, Severity
 from ottla.model.acls import Operation
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.builder import Headers
-from ottla.runtime.logging import Event, Severity
 
 TOPIC_CREATED: Final = Event("scheduled.topic_created")
 TOPIC_NOT_CREATED: Final = Event("scheduled.topic_not_created", Severity.WARNING)

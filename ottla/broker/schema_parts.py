@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 from ottla.broker.access_parts import authorizer_of
 from ottla.broker.control_wiring import ControlParts
+from ottla.broker.grpc.listeners import GrpcListeners
+from ottla.broker.http.port.server import HttpServer
 from ottla.broker.http_apis import HttpApis, registry_error
 from ottla.broker.registry_port import listen_for_registry, registry_urls
 from ottla.cluster.api.contracts import ContractsService
@@ -15,19 +17,17 @@ from ottla.cluster.api.publish import RecordToPublish
 from ottla.cluster.api.services import Services
 from ottla.cluster.serving.contracts.learning import Contracts
 from ottla.cluster.serving.contracts.service import BrokerContractsService
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
-from ottla.grpc_api.listeners import GrpcListeners
-from ottla.http.server import HttpServer
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.schemas.codec.framing import Part
+from ottla.common.schemas.model import SchemaChecker
 from ottla.model.image import RegistryUrl
 from ottla.model.replacing import replace
-from ottla.schemas.codec.framing import Part
-from ottla.schemas.model import SchemaChecker
 
 if TYPE_CHECKING:
+    from ottla.broker.http.api.converting import Converting
     from ottla.cluster.api.schemas import SchemaService
-    from ottla.http_api.converting import Converting
-    from ottla.schemas.worker_process import WorkerProcess
+    from ottla.common.schemas.worker_process import WorkerProcess
 
 REGISTRY_REQUESTS_MAX: Final = 256
 """Concurrent requests to the registry. Clients cache schemas, so they come in bursts at most."""
@@ -69,8 +69,8 @@ class SchemaParts:
     @cached_property
     def converting(self) -> Converting:
         """What encodes and decodes records for the HTTP API and for Publish."""
-        from ottla.http_api.converting import Converting  # noqa: PLC0415
-        from ottla.http_api.schema_worker import SchemaWorker  # noqa: PLC0415
+        from ottla.broker.http.api.converting import Converting  # noqa: PLC0415
+        from ottla.broker.http.api.schema_worker import SchemaWorker  # noqa: PLC0415
 
         self._worker = worker = SchemaWorker()
         assert self._contracts is not None, "not wired"

@@ -42,13 +42,13 @@ from ottla.cluster.serving.services.offsets import BrokerOffsetsService
 from ottla.cluster.serving.services.produce import BrokerProduceService
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
 from ottla.cluster.serving.services.throttled_topics import ThrottledTopicsService
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.metrics.history import History
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.tracing.switch import find_tracer
 from ottla.controller.staleness import NoResponse, Standing
-from ottla.metrics.history import History
 from ottla.model.image import BrokerImage
 from ottla.model.replacing import replace
-from ottla.runtime.clock import BrokerClock
-from ottla.tracing.switch import find_tracer
 
 
 def services(

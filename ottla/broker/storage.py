@@ -14,11 +14,11 @@ from ottla.broker.wiring import (
 )
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.opened_logs import report_directory, report_log
+from ottla.common.runtime.logging import Event, emit
 from ottla.model.errors import (
     DiskStalledError,
     StorageError,
 )
-from ottla.runtime.logging import Event, emit
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
 from ottla.storage.log_config import LogConfig
 

@@ -15,11 +15,11 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.runtime.files import FileSystem
 from ottla.controller.raft.verification import read_journal
 from ottla.controller.raft.voters import KnownVoters, VoterSet
 from ottla.model.ids import BrokerId
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, read_voters, remember_voters
 
 

@@ -20,12 +20,12 @@ from ottla.cluster.serving.subscribe.relay import Handlers, RelaySession
 from ottla.cluster.serving.subscribe.relay_groups import GroupRelay
 from ottla.cluster.serving.subscribe.service import BrokerSubscribeService, Host
 from ottla.cluster.serving.subscribe.subscription import Shared
-from ottla.config.addresses import Address
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.image import BrokerImage
 from ottla.model.replacing import replace
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.tasks import TaskSupervisor
 
 
 class _Tasks(TaskSupervisor):

@@ -31,12 +31,12 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.demotion import DemotionCause
 from ottla.model.ids import NO_BROKER, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
 from ottla.model.wording import counted, plural
-from ottla.runtime.logging import Event, Severity, emit
 
 ROLLOUT_HALTED: Final = Event("broker.rollout_halted", Severity.WARNING)
 

@@ -39,8 +39,8 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.rpc.transaction_markers import BrokerTransactionCoordinators, RemoteMarkers
 from ottla.cluster.rpc.transaction_markers_servicer import TransactionMarkersServicer
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
 from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.ids import BrokerId

@@ -8,7 +8,7 @@
 process: ``relay`` is that program, ``relay_process`` starts it, and ``frames`` is their protocol.
 """
 
-from ottla.runtime.private_names import require_private_names as _require_private_names
+from ottla.common.runtime.private_names import require_private_names as _require_private_names
 
 try:
     _require_private_names("celery for ottla.celery")

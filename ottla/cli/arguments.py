@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 import click
 
 from ottla.cli.output import say
-from ottla.config.points_in_time import timestamp_of
-from ottla.config.quantities import DURATION, duration_ms_of, setting_text_of
+from ottla.common.config.points_in_time import timestamp_of
+from ottla.common.config.quantities import DURATION, duration_ms_of, setting_text_of
 from ottla.model.wording import duration
 
 _SHORT_RETENTION: Final = re.compile(r"[1-9][0-9]{0,7}")

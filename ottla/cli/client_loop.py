@@ -18,8 +18,8 @@ import click
 
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.output import say
+from ottla.common.runtime.host import IS_UNIX
 from ottla.model.errors import OttlaError
-from ottla.runtime.host import IS_UNIX
 
 if IS_UNIX:
     from uvloop import run as _run

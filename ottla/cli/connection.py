@@ -31,7 +31,7 @@ from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
     from ottla.client.settings import ConnectionOptions
-    from ottla.config.broker_config import TlsConfig
+    from ottla.common.config.brokers.broker_config import TlsConfig
 
 
 BOOTSTRAP_DEFAULT: Final = LOCAL_BOOTSTRAP

@@ -6,7 +6,7 @@ from typing import Final
 
 import click
 
-from ottla.runtime.host import IS_UNIX
+from ottla.common.runtime.host import IS_UNIX
 
 INTERRUPTED: Final = 130
 """Exit status after Ctrl-C: 128 and the number of SIGINT, as shells report it."""

@@ -57,7 +57,7 @@ _COMMANDS: Final = {
         "ottla.cli.doctor.command:doctor", "Diagnose a cluster and suggest fixes."
     ),
     "certs": LazyCommand(
-        "ottla.cli.tools.certs:certs", "Create and renew certificates for mutual TLS."
+        "ottla.cli.certs.commands:certs", "Create and renew certificates for mutual TLS."
     ),
     "topic": LazyCommand(
         "ottla.cli.topic.commands:topic",
@@ -126,12 +126,7 @@ _COMMANDS: Final = {
     "settings": LazyCommand(
         "ottla.cli.settings:settings", "List the settings of topics and brokers."
     ),
-    "log": LazyCommand("ottla.cli.tools.log:log", "Dump and verify log files.", needs_unix=True),
-    "simulate": LazyCommand(
-        "ottla.cli.tools.simulate:simulate",
-        "Test simulated clusters under failures, in virtual time.",
-        needs_unix=True,
-    ),
+    "log": LazyCommand("ottla.cli.log.commands:log", "Dump and verify log files.", needs_unix=True),
 }
 
 

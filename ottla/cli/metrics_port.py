@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ottla.cli.failure import CommandError
-from ottla.config.addresses import Address, parse_address
+from ottla.common.config.addresses import Address, parse_address
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import click
 
 from ottla.cli.arguments import time_option
-from ottla.config.quantities import size_bytes_of
+from ottla.common.config.quantities import size_bytes_of
 
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for confirmation.")

@@ -18,8 +18,8 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ottla.cli.failure import CommandError
+from ottla.common.runtime.syslog import with_priority
 from ottla.model.wording import as_size
-from ottla.runtime.syslog import with_priority
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer

@@ -15,9 +15,9 @@ import click
 from ottla.cli.failure import CommandError
 from ottla.cli.options import json_option
 from ottla.cli.output import print_json, print_table, terminal_width
-from ottla.config.broker_setting import Section
-from ottla.config.settings import SETTINGS, UNIT_ROWS
-from ottla.config.topic_settings import TOPIC_SETTINGS
+from ottla.common.config.brokers.broker_setting import Section
+from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+from ottla.common.config.topic_settings import TOPIC_SETTINGS
 
 
 class Row(NamedTuple):

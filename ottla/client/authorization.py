@@ -18,8 +18,8 @@ from typing import Final, Protocol
 from ottla.client.backoff import Backoff
 from ottla.client.profile import TOKEN_LIFETIME_S, token_end_s, token_supply
 from ottla.client.settings import ConnectionSettings
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import AuthenticationError
-from ottla.runtime.futures import may_go_unretrieved
 
 RENEWED_AFTER: Final = 0.8
 """Of the time that is left when a token comes. librdkafka's figure."""

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from ottla.common.runtime import backoff
+from ottla.common.runtime.backoff import JITTER, backoff_delay_ms
 from ottla.model.errors import OttlaError
-from ottla.runtime import backoff
-from ottla.runtime.backoff import JITTER, backoff_delay_ms
 
 __all__ = ["JITTER", "Backoff", "Retries", "backoff_delay_ms"]
 

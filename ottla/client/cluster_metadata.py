@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from ottla.client.addresses import Address
 from ottla.client.rpc import error_from_message
-from ottla.grpc_common.contracts import contract_in
+from ottla.common.grpc.contracts import contract_in
 from ottla.model.contract import Contract
 from ottla.model.errors import (
     LeaderNotAvailableError,

@@ -16,8 +16,8 @@ from ottla.client.contracts import ContractCalls, KnownContract
 from ottla.client.errors import TopicNotLoadedError
 from ottla.client.serialization import RAW_TYPES, key_bytes
 from ottla.client.settings import ProducerSettings
+from ottla.common.schemas.codec.framing import key_form
 from ottla.model.contract import NewKey
-from ottla.schemas.codec.framing import key_form
 
 if TYPE_CHECKING:
     from ottla.client.schemas.writing import SchemaWriter

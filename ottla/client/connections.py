@@ -39,12 +39,12 @@ from ottla.client.settings import ConnectionSettings
 from ottla.client.sockets.caller_loop import CallerLoop
 from ottla.client.stubs import BrokerConnection as BrokerConnection  # noqa: PLC0414
 from ottla.client.tls_files import TlsFiles
-from ottla.grpc_common.windows import fixed_window
+from ottla.common.grpc.windows import fixed_window
+from ottla.common.security.hosts import spelled_for_grpc
+from ottla.common.security.tls import channel_credentials, grpc_context
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import GRPC_METADATA_BYTES_MAX, REQUEST_BYTES_MAX, TRACKED_CALL_MS
 from ottla.model.memory_budget import GRPC_STREAM_WINDOW_BYTES_MAX
-from ottla.security.hosts import spelled_for_grpc
-from ottla.security.tls import channel_credentials, grpc_context
 
 if TYPE_CHECKING:
     import grpc

@@ -13,16 +13,16 @@ from ottla.client.connections import Connections
 from ottla.client.metadata import MetadataCache
 from ottla.client.routing import call_any_broker
 from ottla.client.settings import ConnectionSettings
-from ottla.grpc_common.contracts import contract_in, schema_in
+from ottla.common.grpc.contracts import contract_in, schema_in
+from ottla.common.record.key_hash import placement_for
 from ottla.model.contract import MURMUR2, NO_SCHEMA, Contract, NewKey
 from ottla.model.errors import UnsupportedVersionError
 from ottla.model.replacing import replace
-from ottla.record.key_hash import placement_for
 from ottla.v1.contracts_pb2 import GetContractRequest, GetContractResponse
 
 if TYPE_CHECKING:
-    from ottla.schemas.codec.framing import Part
-    from ottla.schemas.writer_schema import WriterSchema
+    from ottla.common.schemas.codec.framing import Part
+    from ottla.common.schemas.writer_schema import WriterSchema
 
 WITHOUT_CONTRACT: Final = Contract(key_hash=MURMUR2, key_form=NO_SCHEMA)
 """What applies while the brokers have an older version."""

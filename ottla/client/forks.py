@@ -35,7 +35,7 @@ from weakref import WeakSet
 from ottla.client import grpc_process, host_process
 from ottla.client.errors import ClientClosedError
 from ottla.client.loop_thread import LoopThread
-from ottla.runtime.private_names import require_private_names
+from ottla.common.runtime.private_names import require_private_names
 
 HANDLERS_VARIABLE: Final = "GRPC_ENABLE_FORK_SUPPORT"
 """Its value when gRPC first starts holds for the life of the process."""

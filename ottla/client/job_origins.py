@@ -1,6 +1,6 @@
 """The origins of jobs, by which an erasure of a job also reaches its result.
 
-See :mod:`ottla.erasing.origins`. Here an origin is the value of its header.
+See :mod:`ottla.common.erasing.origins`. Here an origin is the value of its header.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from ottla.erasing.fields import plain_content
-from ottla.erasing.origins import HEADER, Origin, fingerprints_of
+from ottla.common.erasing.fields import plain_content
+from ottla.common.erasing.origins import HEADER, Origin, fingerprints_of
 from ottla.model.replacing import replace
 
 if TYPE_CHECKING:

@@ -44,6 +44,7 @@ from ottla.client.hedging import hedge
 from ottla.client.metadata_watch import MetadataWatch
 from ottla.client.rpc import call
 from ottla.client.settings import ConnectionSettings
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import (
     AuthenticationError,
     MetadataError,
@@ -52,7 +53,6 @@ from ottla.model.errors import (
     StorageError,
     UnknownTopicOrPartitionError,
 )
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import cluster_pb2
 
 UNKNOWN_TOPIC_WAIT_MS: Final = 2_000

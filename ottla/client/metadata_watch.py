@@ -17,8 +17,8 @@ from ottla.client.addresses import Address
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError, WrongClusterError
 from ottla.client.tasks import StreamTasks
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import cluster_pb2
 
 _log = logging.getLogger(__name__)

@@ -1,8 +1,8 @@
 """Which partition a record goes to.
 
-Records with a key follow their topic's hash (:mod:`ottla.record.key_hash`), so those with the same
-key share a partition as long as the number of partitions does not change. The partitioners here
-override that hash.
+Records with a key follow their topic's hash (:mod:`ottla.common.record.key_hash`), so those with
+the same key share a partition as long as the number of partitions does not change. The partitioners
+here override that hash.
 
 Records without a key stick to one partition until its batch is full, then move on
 (KIP-480): spreading them one by one would fill many small batches slowly instead of few
@@ -15,14 +15,14 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from ottla.model.contract import CRC32, MURMUR2
-from ottla.record.key_hash import (
+from ottla.common.record.key_hash import (
     KEY_BYTES_REMEMBERED_MAX,
     KEYS_REMEMBERED,
     crc32_partition,
     murmur2,
     partition_for_key,
 )
+from ottla.model.contract import CRC32, MURMUR2
 
 __all__ = [
     "KEYS_REMEMBERED",

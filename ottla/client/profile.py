@@ -29,10 +29,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from ottla.config.text import NotTextError, decode_text
-from ottla.config.user_directories import user_directory
+from ottla.common.config.text import NotTextError, decode_text
+from ottla.common.config.user_directories import user_directory
+from ottla.common.runtime.host import IS_UNIX
 from ottla.model.errors import InvalidConfigError
-from ottla.runtime.host import IS_UNIX
 
 LOCAL_BOOTSTRAP: Final = "127.0.0.1:7092,127.0.0.1:7093,127.0.0.1:7094"
 """The gRPC ports of the brokers that ``ottla up`` starts: one that runs is enough."""

@@ -23,7 +23,7 @@ from ottla.model.keys import KEY_BYTES_MAX
 
 if TYPE_CHECKING:
     from ottla.client.keys.values import KeyRecord
-    from ottla.record.records import Record
+    from ottla.common.record.records import Record
 
 type Headers = Iterable[tuple[str, bytes | None]]
 

@@ -22,10 +22,10 @@ from ottla.client.result_records import (
     expiry_ms_of,
 )
 from ottla.client.results import ResultStore
+from ottla.common.record.records import Record, iterate_records
 from ottla.model.errors import ConflictError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB
-from ottla.record.records import Record, iterate_records
 
 GRACE_S: Final = 30
 """An expired result stays this long, for a caller that is still waiting for another one."""

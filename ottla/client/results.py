@@ -38,6 +38,7 @@ from ottla.client.result_records import Progress as Progress  # noqa: PLC0414
 from ottla.client.result_topic import ResultTopic
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
+from ottla.common.runtime.cache import Cache
 from ottla.model.errors import (
     ConflictError,
     InvalidRequestError,
@@ -48,7 +49,6 @@ from ottla.model.errors import (
     RecordListTooLargeError,
 )
 from ottla.model.keys import ABSENT, ANY_INCARNATION, KEY_RESPONSE_BYTES_MAX, KEYS_PER_RESPONSE_MAX
-from ottla.runtime.cache import Cache
 
 _log = logging.getLogger(__name__)
 

@@ -3,7 +3,7 @@
 Without a serializer, bytes are sent as they are, text as UTF-8, and everything else as JSON. A
 consumer's ``key_type`` and ``value_type`` reverse that, and validate each record against the type.
 
-A value that would not arrive identical is left to :mod:`ottla.schemas.codec.second_attempt`.
+A value that would not arrive identical is left to :mod:`ottla.common.schemas.codec.second_attempt`.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from types import NoneType, UnionType
 from typing import Any, Final, Union, get_args, get_origin
 
 from ottla.client.settings import Deserializer, Serializer
+from ottla.common.record.builder import Headers
+from ottla.common.schemas.codec import shapes
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.json_values import json_reader, unsupported_field, write_json
+from ottla.common.schemas.codec.numpy_values import without_numpy
+from ottla.common.schemas.codec.reviewing import write_tolerant_json
+from ottla.common.schemas.codec.second_attempt import write_again
 from ottla.model.errors import InvalidConfigError
-from ottla.record.builder import Headers
-from ottla.schemas.codec import shapes
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.json_values import json_reader, unsupported_field, write_json
-from ottla.schemas.codec.numpy_values import without_numpy
-from ottla.schemas.codec.reviewing import write_tolerant_json
-from ottla.schemas.codec.second_attempt import write_again
 
 GivenHeaders = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 """Headers as an application passes them. Text is sent as UTF-8."""

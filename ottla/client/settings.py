@@ -22,6 +22,7 @@ from ottla.client.errors import DeserializationError
 from ottla.client.partitioners import Partitioner
 from ottla.client.profile import PROFILE_VARIABLE, load_profile
 from ottla.client.schemas.urls import parse_urls
+from ottla.common.record.compression import Codec
 from ottla.model.acks import ACKS_DEFAULT, REQUIRED_ACKS
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import (
@@ -39,7 +40,6 @@ from ottla.model.limits import (
     PRODUCE_TIMEOUT_MAX_MS,
 )
 from ottla.model.topic_names import check_topic_name
-from ottla.record.compression import Codec
 
 CLIENT_ID_BYTES_MAX: Final = 2**15 - 1
 """The longest string in a request header of Kafka's protocol."""

@@ -15,8 +15,8 @@ from opentelemetry.trace import Link, Span, SpanKind
 
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.producer.delivery import RecordHandle, unreported_error
-from ottla.record.builder import Headers
-from ottla.tracing import conventions
+from ottla.common.record.builder import Headers
+from ottla.common.tracing import conventions
 
 
 class ClientSpans:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 from ottla.client.addresses import Address
 from ottla.client.errors import BrokerUnavailableError, error_of_task
 from ottla.client.rpc import call_errors, error_from_status, invalid_response
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import OttlaError
-from ottla.runtime.futures import may_go_unretrieved
 
 if TYPE_CHECKING:
     import grpc

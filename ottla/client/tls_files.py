@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Protocol
 
 from ottla.client.settings import ConnectionSettings
+from ottla.common.security.expiry import CertificateValidity, day, validities
+from ottla.common.security.tls import stamps_of
 from ottla.model.errors import InvalidConfigError
-from ottla.security.expiry import CertificateValidity, day, validities
-from ottla.security.tls import stamps_of
 
 _log = logging.getLogger(__name__)
 

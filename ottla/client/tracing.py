@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ottla.tracing.switch import find_tracer
+from ottla.common.tracing.switch import find_tracer
 
 if TYPE_CHECKING:
     from ottla.client.spans import ClientSpans

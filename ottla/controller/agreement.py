@@ -43,7 +43,8 @@ class BrokerView(NamedTuple):
     is_confirmed: bool
     """Whether that clock shows the time that this broker has had confirmed."""
     settings: Mapping[str, str]
-    """The settings that its peers must confirm; see :func:`ottla.config.keeping.keeping_settings`.
+    """The settings that its peers must confirm; see
+    :func:`ottla.common.config.brokers.keeping.keeping_settings`.
     """
     delays: Delays | None = None
     """The broker's delays, for :mod:`ottla.controller.degradation`; ``None`` if it measures none.

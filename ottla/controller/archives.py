@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from ottla.config.setting_rules import has_embedded_archive
-from ottla.config.topic_settings import is_compacted
+from ottla.common.config.brokers.setting_rules import has_embedded_archive
+from ottla.common.config.topic_settings import is_compacted
 from ottla.controller import archive_records
 from ottla.controller.decisions import Decision, decided
 from ottla.controller.requests import (

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from ottla.config.lineage import Lineage
-from ottla.config.protection import check_unprotected
-from ottla.config.share_settings import allows_dead_letters
-from ottla.config.topic_settings import (
+from ottla.common.config.brokers.share_settings import allows_dead_letters
+from ottla.common.config.lineage import Lineage
+from ottla.common.config.protection import check_unprotected
+from ottla.common.config.topic_settings import (
     RESTORE_SOURCE,
     effective_value,
     is_being_restored,

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from ottla.config.settings import SETTINGS
+from ottla.common.config.brokers.settings import SETTINGS
 from ottla.controller import records
 from ottla.controller.decisions import Step
 from ottla.controller.requests import ConfigChanges

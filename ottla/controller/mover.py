@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from ottla.config.fill_settings import FILL_ENABLE, FillConfig, fill_config
+from ottla.common.config.brokers.fill_settings import FILL_ENABLE, FillConfig, fill_config
 from ottla.controller.disk_usage import Disks
 from ottla.controller.elections import available_brokers
 from ottla.controller.move_watch import MoveWatch, moves_in_progress, replica_size, why_not_copying

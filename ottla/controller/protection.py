@@ -1,4 +1,4 @@
-"""Applies :mod:`ottla.config.protection` to changes of settings.
+"""Applies :mod:`ottla.common.config.protection` to changes of settings.
 
 Brokers may have defaults of their own, so a change is judged with those of each. ``configured`` is
 the controller's own configuration; it stands for that of all brokers.
@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ottla.config.protection import check_keeps_records, is_protected, protection_error
-from ottla.config.topic_settings import DELETION_PROTECTION
+from ottla.common.config.protection import check_keeps_records, is_protected, protection_error
+from ottla.common.config.topic_settings import DELETION_PROTECTION
 from ottla.controller.requests import ConfigChanges
 from ottla.model.image import ClusterImage, TopicImage
 

@@ -1,16 +1,16 @@
 """Lets a restore replace a topic in one step, so that no producer can recreate it in between.
 
-:mod:`ottla.backup.restore_deleted` has the procedure. A new topic takes the name of an existing one
-if its ``restore.replaces`` begins with that topic's id, and that topic has the setting too, and so
-accepts no records. The id makes a repeated or late request harmless.
+:mod:`ottla.tools.backup.restore_deleted` has the procedure. A new topic takes the name of an
+existing one if its ``restore.replaces`` begins with that topic's id, and that topic has the setting
+too, and so accepts no records. The id makes a repeated or late request harmless.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ottla.config.protection import check_deletion_enabled, check_unprotected
-from ottla.config.topic_settings import RESTORE_REPLACES, is_being_restored, replaced_ids
+from ottla.common.config.protection import check_deletion_enabled, check_unprotected
+from ottla.common.config.topic_settings import RESTORE_REPLACES, is_being_restored, replaced_ids
 from ottla.controller.requests import NewTopic
 from ottla.model.errors import InvalidConfigError
 from ottla.model.image import ClusterImage, TopicImage

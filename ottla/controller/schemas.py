@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
+from ottla.common.schemas.model import CompatibilityLevel
 from ottla.controller import schema_records as records
 from ottla.controller.decisions import Decision, Step, decided
 from ottla.controller.requests import (
@@ -38,7 +39,6 @@ from ottla.model.registry import (
     RegistryError,
     StoredVersion,
 )
-from ottla.schemas.model import CompatibilityLevel
 
 SCHEMA_STORED_BYTES_MAX: Final = 900 * KIB
 """One schema with its references, as stored. It must fit in an entry of the metadata log."""

@@ -1,4 +1,4 @@
-"""Rejects changes that break :mod:`ottla.config.setting_rules` for any topic on any broker.
+"""Rejects changes that break a rule of ``setting_rules.py`` for any topic on any broker.
 
 Stored settings may already conflict, which does not prevent other changes. ``configured`` is the
 controller's own configuration; it stands for that of all brokers.
@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from ottla.config.archive_settings import ARCHIVE_LOCATION
-from ottla.config.key_index_rules import ExistingTopic, check_key_index
-from ottla.config.setting_rules import RULED_KEYS, Conflict, topic_conflicts
+from ottla.common.config.brokers.archive_settings import ARCHIVE_LOCATION
+from ottla.common.config.brokers.setting_rules import RULED_KEYS, Conflict, topic_conflicts
+from ottla.common.config.key_index_rules import ExistingTopic, check_key_index
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from ottla.config.topic_settings import TOPIC_SETTINGS, effective_value
+from ottla.common.config.topic_settings import TOPIC_SETTINGS, effective_value
 from ottla.model.image import ClusterImage, TopicImage
 
 _MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"

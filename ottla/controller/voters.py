@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Protocol
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller import records
 from ottla.controller.decisions import Decision, decided
 from ottla.controller.raft.voters import VOTERS_MAX, Voter, VoterChange

@@ -8,4 +8,5 @@ Read in this order:
 * ``offsets.py``, ``pending_offsets.py``, ``expiry.py`` and ``known_logs.py``: committed offsets.
 * ``records.py`` and ``loading.py``: the log. ``stored_time.py`` explains its timestamps.
 * ``transactions`` and ``scheduling``: two other state machines with the same shell.
+* ``delivery``: the state machine that delivers one partition's records to a share group.
 """

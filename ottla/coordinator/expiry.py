@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.effects import Effects
 from ottla.coordinator.group_table import GROUPS_PER_SHARD_MAX, CommittingGroup, GroupTable

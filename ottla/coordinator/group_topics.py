@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ottla.common.wire.group_records import read_record_value, write_record_key, write_record_value
+from ottla.common.wire.last_topics import LastTopicsKey, LastTopicsValue, read_last_topics_key
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -18,8 +20,6 @@ from ottla.coordinator.interests import Interests
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
-from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
-from ottla.wire.last_topics import LastTopicsKey, LastTopicsValue, read_last_topics_key
 
 LAST_TOPICS_MAX: Final = 10_000
 """Topics that are stored for one group: a record of 160 kB."""

@@ -15,6 +15,21 @@ from __future__ import annotations
 from struct import Struct
 from typing import Final
 
+from ottla.common.wire.group_records import (
+    VALUE_CLASSES,
+    ConsumerGroupCurrentMemberAssignmentKey,
+    ConsumerGroupMemberMetadataKey,
+    ConsumerGroupMetadataKey,
+    ConsumerGroupPartitionMetadataKey,
+    ConsumerGroupRegularExpressionKey,
+    ConsumerGroupTargetAssignmentMemberKey,
+    ConsumerGroupTargetAssignmentMetadataKey,
+    GroupMetadataKey,
+    LegacyOffsetCommitKey,
+    OffsetCommitKey,
+    read_record_key,
+    read_record_value,
+)
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.offsets import CommittedOffsets, OffsetsByPartition
@@ -30,21 +45,6 @@ from ottla.coordinator.share.loading import ShareLoading
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.transactions import ProducerIdentity
-from ottla.wire.group_records import (
-    VALUE_CLASSES,
-    ConsumerGroupCurrentMemberAssignmentKey,
-    ConsumerGroupMemberMetadataKey,
-    ConsumerGroupMetadataKey,
-    ConsumerGroupPartitionMetadataKey,
-    ConsumerGroupRegularExpressionKey,
-    ConsumerGroupTargetAssignmentMemberKey,
-    ConsumerGroupTargetAssignmentMetadataKey,
-    GroupMetadataKey,
-    LegacyOffsetCommitKey,
-    OffsetCommitKey,
-    read_record_key,
-    read_record_value,
-)
 
 _PARTITION_AT: Final = -4
 """In the key of a commit, from its end."""
@@ -74,7 +74,7 @@ class ShardLoading:
         """Where the offsets of a group and a topic go, by what their keys begin with."""
 
     def replay(self, key: bytes, value: bytes | None, image: ClusterImage) -> None:
-        """Take note of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
+        """Take note of a record. Raises :exc:`~ottla.common.wire.malformed.MalformedError`."""
         if value is not None:
             # Nearly every record, so no function of Python is called for it.
             partitions = self._partitions.get(key[:_PARTITION_AT]) or self._first_commit(key)

@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from ottla.common.wire.group_records import read_record_value, write_record_key, write_record_value
+from ottla.common.wire.missed_records import MissedRecordsKey, MissedRecordsValue, read_missed_key
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import GroupRequest
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.missed_records import MISSED_RECORDS_KEPT_MS, Loss
-from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
-from ottla.wire.missed_records import MissedRecordsKey, MissedRecordsValue, read_missed_key
 
 
 class Gap(NamedTuple):

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import cache
 
-from ottla.config.mirroring import is_mirrored
+from ottla.common.config.mirroring import is_mirrored
 from ottla.coordinator.offsets import CommittedOffsets
 from ottla.coordinator.requests import CommitOffsets
 from ottla.model.errors import (

@@ -28,7 +28,9 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Final
 
-from ottla.config.mirroring import is_mirrored
+from ottla.common.config.mirroring import is_mirrored
+from ottla.common.wire.group_records import read_record_value, write_record_key, write_record_value
+from ottla.common.wire.seen_partitions import SeenPartitionsKey, SeenPartitionsValue, Sighting
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -41,8 +43,6 @@ from ottla.model.ids import NO_OFFSET, Offset, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
-from ottla.wire.seen_partitions import SeenPartitionsKey, SeenPartitionsValue, Sighting
 
 SIGHTINGS_MAX: Final = 64
 """Times of new topics in the log: a kilobyte. Beyond that, the closest ones are merged."""

@@ -1,6 +1,6 @@
 """Converts the records of classic groups and committed offsets to and from Kafka's format.
 
-:mod:`ottla.wire.group_records` has the formats.
+:mod:`ottla.common.wire.group_records` has the formats.
 """
 
 from __future__ import annotations
@@ -13,10 +13,7 @@ from uuid import UUID
 
 import msgspec
 
-from ottla.coordinator.effects import GroupRecord
-from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
-from ottla.model.mirroring import UNKNOWN_MOVE
-from ottla.wire.group_records import (
+from ottla.common.wire.group_records import (
     GroupMetadataKey,
     GroupMetadataValue,
     MemberMetadata,
@@ -27,7 +24,10 @@ from ottla.wire.group_records import (
     write_record_key,
     write_record_value,
 )
-from ottla.wire.schema import NO_UUID
+from ottla.common.wire.schema import NO_UUID
+from ottla.coordinator.effects import GroupRecord
+from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
+from ottla.model.mirroring import UNKNOWN_MOVE
 
 _NO_LEADER_EPOCH: Final = LeaderEpoch(-1)
 _VERSION_THAT_EXPIRES: Final = 1
@@ -187,7 +187,7 @@ def read_offset_names(start_of_key: bytes) -> tuple[str, str]:
 
 
 def read_offset(content: bytes) -> StoredOffset:
-    """Read the value of a commit. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
+    """Read the value of a commit. Raises :exc:`~ottla.common.wire.malformed.MalformedError`."""
     if is_usual(content):
         _, offset, leader_epoch, _, committed_ms, _, topic_id = _USUAL.unpack_from(content)
         epoch, log_epoch = max(leader_epoch, _NO_LEADER_EPOCH), _NO_LEADER_EPOCH
@@ -239,7 +239,7 @@ def group_tombstone(group_id: str) -> GroupRecord:
 
 
 def read_group(content: bytes) -> StoredGroup:
-    """Read the value of a generation. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
+    """Read the value of a generation. Raises :exc:`~ottla.common.wire.malformed.MalformedError`."""
     value = read_record_value(GroupMetadataValue, content)
     return StoredGroup(
         protocol_type=value.protocol_type,

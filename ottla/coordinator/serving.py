@@ -34,7 +34,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.classic import requests as classic_requests
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.classic.joining import ClassicJoining, check_protocol_count

@@ -31,7 +31,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.erasing.job_errors import value_without_errors
+from ottla.common.wire.last_topics import LAST_TOPICS_KEY_PREFIX
+from ottla.common.wire.missed_records import MISSED_KEY_PREFIX
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.effects import Effects, GroupRecord, Token
@@ -63,7 +66,6 @@ from ottla.coordinator.share.requests import ShareRequest
 from ottla.coordinator.share.serving import ShareServing
 from ottla.coordinator.stored_time import ClockReading
 from ottla.coordinator.topic_history import TopicHistory
-from ottla.erasing.job_errors import value_without_errors
 from ottla.model.errors import OttlaError
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
@@ -71,8 +73,6 @@ from ottla.model.missed_records import Loss
 from ottla.model.replacing import replace
 from ottla.model.shared_map import changed_keys, removed_keys
 from ottla.model.transactions import ProducerIdentity
-from ottla.wire.last_topics import LAST_TOPICS_KEY_PREFIX
-from ottla.wire.missed_records import MISSED_KEY_PREFIX
 
 _NO_IMAGE: Final = ClusterImage(cluster_id="")
 
@@ -135,7 +135,7 @@ class GroupShard:
         """Take note of a record; of one that is about something unknown, nothing.
 
         Raises:
-            MalformedError: It is no such record (:mod:`ottla.wire.malformed`).
+            MalformedError: It is no such record (:mod:`ottla.common.wire.malformed`).
 
         """
         assert self._loading is not None, self

@@ -30,7 +30,7 @@ _END_OF_TIME_MS: Final = 2**63 - 1
 
 
 class ClockReading(Struct, frozen=True, kw_only=True):
-    """The times of a :class:`~ottla.runtime.clock.BrokerClock` at one moment."""
+    """The times of a :class:`~ottla.common.runtime.clock.BrokerClock` at one moment."""
 
     wall_ms: int
     confirmed_ms: int

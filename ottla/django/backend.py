@@ -24,6 +24,9 @@ from ottla.client.job_origins import origin_of
 from ottla.client.producer.task_producer import TaskProducer
 from ottla.client.settings import BOOTSTRAP_DEFAULT, ProducerSettings, WorkerSettings, read_settings
 from ottla.client.sockets.local_client import LocalClient
+from ottla.common.erasing.origins import Origin
+from ottla.common.record.schedule_headers import milliseconds_of
+from ottla.common.runtime.futures import may_go_unretrieved, shield
 from ottla.django.commits import Commits
 from ottla.django.framework import (
     BaseTaskBackend,
@@ -49,12 +52,9 @@ from ottla.django.results import (
     task_of,
     update_result,
 )
-from ottla.erasing.origins import Origin
 from ottla.model.errors import InvalidTopicError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.topic_names import check_topic_name
-from ottla.record.schedule_headers import milliseconds_of
-from ottla.runtime.futures import may_go_unretrieved, shield
 
 _log = logging.getLogger("ottla.django")
 

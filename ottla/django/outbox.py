@@ -22,8 +22,8 @@ from django.apps import apps
 from django.db import DatabaseError, connections, router
 
 from ottla.client.results import is_outage
+from ottla.common.record.schedule_headers import DELAY_MAX_DAYS
 from ottla.model.errors import InvalidConfigError, OttlaError
-from ottla.record.schedule_headers import DELAY_MAX_DAYS
 
 _log = logging.getLogger("ottla.django")
 

@@ -6,6 +6,7 @@ The library needs a total order of an application's events, and saves several ag
 tracking record atomically. So an application has one partition, in which each aggregate is a key.
 """
 
+from ottla.common.runtime.private_names import require_private_names
 from ottla.eventsourcing.factory import OttlaFactory
 from ottla.eventsourcing.recorders import (
     OttlaAggregateRecorder,
@@ -13,7 +14,6 @@ from ottla.eventsourcing.recorders import (
     OttlaProcessRecorder,
     OttlaTrackingRecorder,
 )
-from ottla.runtime.private_names import require_private_names
 
 require_private_names("eventsourcing for ottla.eventsourcing")
 

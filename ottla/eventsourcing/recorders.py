@@ -32,10 +32,10 @@ from eventsourcing.persistence import (
 )
 
 from ottla.client import ABSENT, ConflictError, KeyRecord
+from ottla.common.record.records import Record
 from ottla.eventsourcing import records
 from ottla.eventsourcing.topic import EventTopic, persistence_errors
 from ottla.model.keys import HISTORY_RECORDS_MAX
-from ottla.record.records import Record
 
 _log = logging.getLogger("ottla.eventsourcing")
 

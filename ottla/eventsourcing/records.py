@@ -21,7 +21,7 @@ from uuid import UUID
 from eventsourcing.persistence import DataError, Notification, StoredEvent, Tracking
 
 from ottla.client import KeyRecord
-from ottla.record.records import Record
+from ottla.common.record.records import Record
 
 NewRecord = tuple[bytes, bytes, list[tuple[str, bytes]]]
 

@@ -21,11 +21,11 @@ from ottla.client.blocking import Keys
 from ottla.client.errors import ClientClosedError
 from ottla.client.routing import leaders_in
 from ottla.client.sockets.local_client import LocalClient
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import Record, iterate_records
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB
-from ottla.record.batch import split_batches
-from ottla.record.records import Record, iterate_records
 from ottla.v1.log_pb2 import FetchPartition
 
 _SETTINGS: Final = {

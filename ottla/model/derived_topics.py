@@ -1,4 +1,4 @@
-"""Recognises the topics whose records Ottla derives from others (:mod:`ottla.erasing.origins`)."""
+"""Recognises the topics whose records Ottla derives from others, and marks with origins."""
 
 from typing import Final
 

@@ -1,7 +1,7 @@
 """Erasures: which records the cluster has been told to remove, and what still holds them.
 
 An erasure is a predicate in the metadata. Everything that stores records applies it
-(:mod:`ottla.erasing.filter`), and keeps all other records at their offsets. It stays in the
+(:mod:`ottla.common.erasing.filter`), and keeps all other records at their offsets. It stays in the
 metadata when it is done, because an old replica may return, or a backup may be restored.
 """
 
@@ -64,7 +64,7 @@ class Selection:
     field: str = ""
     """The field's path; empty for keys."""
     digests: bytes = b""
-    """What :func:`ottla.erasing.digests.digests_of` returns; empty for any record."""
+    """What :func:`ottla.common.erasing.digests.digests_of` returns; empty for any record."""
     identity_digests: bytes = b""
     """Those of the keys' identities that differ from the keys, by which a loader finds rows."""
 

@@ -6,7 +6,7 @@ hides it, but its schema can still be looked up by id. A schema is removed with 
 deletion of its last version. Its id is then *retired*, and never given to another schema.
 
 Nothing here parses a schema. Types and compatibility levels are the names of the enumerations in
-:mod:`ottla.schemas.model`.
+:mod:`ottla.common.schemas.model`.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ TRANSACTION_STATE: Final = "__transaction_state"
 """The log of the coordinators of transactions."""
 
 SCHEDULED_RECORDS: Final = "__scheduled_records"
-"""Records that wait for their due time; see :mod:`ottla.record.schedule_headers`."""
+"""Records that wait for their due time; see :mod:`ottla.common.record.schedule_headers`."""
 
 INTERNAL_TOPICS: Final = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SCHEDULED_RECORDS})
 """Brokers keep them for themselves; clients may read them."""

@@ -12,8 +12,8 @@ is 0 after a restart or an election, until every replica has reported.
 
 **Rebuild.** A replica can lose what it acknowledged, by damage or by a restore from an older copy,
 and a new replica is unknown to the others for a while. So the batch that lost a tombstone or a
-marker carries a *removal mark* (:mod:`ottla.record.rewriting`), which is replicated with it. A
-follower that is sent a marked batch empties its log and replicates it from the start, unless
+marker carries a *removal mark* (:mod:`ottla.common.record.rewriting`), which is replicated with it.
+A follower that is sent a marked batch empties its log and replicates it from the start, unless
 
 * all of its records came from this leader, in this epoch, and
 * the leader has retained tombstones and markers for it ever since its log was empty.

@@ -5,13 +5,13 @@ from __future__ import annotations
 import errno
 from pathlib import Path
 
+from ottla.common.runtime.file_errors import NO_DESCRIPTOR, passes
 from ottla.model.errors import (
     DiskFullError,
     OutOfDescriptorsError,
     StorageError,
     TransientStorageError,
 )
-from ottla.runtime.file_errors import NO_DESCRIPTOR, passes
 
 
 def storage_error(doing: str, directory: Path, error: OSError) -> StorageError:

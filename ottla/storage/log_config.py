@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from ottla.common.record.batch import TimestampType
 from ottla.model.limits import GIB, MIB
-from ottla.record.batch import TimestampType
 
 INT64_MAX = 2**63 - 1
 

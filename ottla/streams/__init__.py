@@ -19,7 +19,7 @@ Read its source in this order:
 
 import warnings
 
-from ottla.runtime.private_names import require_private_names as _require_private_names
+from ottla.common.runtime.private_names import require_private_names as _require_private_names
 
 # A library that Quix Streams brings warns of its own future whenever it is imported.
 with warnings.catch_warnings(record=True):

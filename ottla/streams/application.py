@@ -28,11 +28,11 @@ from quixstreams.models import (
 
 from ottla.client.profile import load_profile
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.config.user_directories import default_data_directory
-from ottla.loading.failures import EXCESS_MAX
+from ottla.common.config.user_directories import default_data_directory
+from ottla.common.postgresql.failures import EXCESS_MAX
+from ottla.common.schemas.codec.json_values import write_json
 from ottla.model.errors import OttlaError
 from ottla.model.limits import BATCH_BYTES_MAX
-from ottla.schemas.codec.json_values import write_json
 from ottla.streams.checkpoints import Checkpointer
 from ottla.streams.connection import RESPONSE_LIMIT, connection
 from ottla.streams.dead_letters import DeadLetters

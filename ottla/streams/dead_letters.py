@@ -20,8 +20,8 @@ from confluent_kafka.admin import NewTopic
 from quixstreams import Application
 from quixstreams.models.serializers.exceptions import IgnoreMessage
 
-from ottla.loading.failures import excess_after
-from ottla.loading.shapes import TABLE_HEADER
+from ottla.common.postgresql.failures import excess_after
+from ottla.common.postgresql.shapes import TABLE_HEADER
 from ottla.model import dead_letters as names
 from ottla.model.errors import OttlaError
 from ottla.model.queues import DEAD_LETTER_DEFAULTS
@@ -42,7 +42,7 @@ type Headers = Sequence[tuple[str, Any]]
 
 
 class DeadLetters:
-    """``excess_max``: see :mod:`ottla.loading.failures`."""
+    """``excess_max``: see :mod:`ottla.common.postgresql.failures`."""
 
     def __init__(self, app: Application, excess_max: float, *, takes_undecodable: bool) -> None:
         self._app, self._excess_max, self._takes_undecodable = app, excess_max, takes_undecodable

@@ -27,10 +27,10 @@ from ottla.client import Admin
 from ottla.client.admin.external_copies import new_copy_id, repeat_erasure, report_copy
 from ottla.client.loop_thread import LoopThread
 from ottla.client.profile import Profile
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.erasures import Erasure
 from ottla.model.errors import OttlaError, PolicyViolationError, UnsupportedVersionError
 from ottla.model.external_copies import CopyKind, ExternalCopy, PendingErasures
-from ottla.runtime.posix import PosixFileSystem
 from ottla.streams.connection import grpc_options
 from ottla.streams.in_flight import InFlight
 from ottla.streams.inputs import Erased, Inputs

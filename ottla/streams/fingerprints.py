@@ -1,7 +1,7 @@
 """Computes the fingerprints of a record's fields quickly, since most records need them.
 
-The result is that of :func:`ottla.erasing.origins.fingerprints_of`. Most records are small and flat
-JSON objects, and most of their values recur.
+The result is that of :func:`ottla.common.erasing.origins.fingerprints_of`. Most records are small
+and flat JSON objects, and most of their values recur.
 """
 
 from functools import lru_cache
@@ -10,8 +10,8 @@ from typing import Final
 
 import msgspec
 
-from ottla.erasing.fields import fingerprint, plain_content, text_of
-from ottla.erasing.origins import fingerprints_of
+from ottla.common.erasing.fields import fingerprint, plain_content, text_of
+from ottla.common.erasing.origins import fingerprints_of
 
 _FIELDS_MAX: Final = 16_384
 _SMALL_BYTES_MAX: Final = 2_048

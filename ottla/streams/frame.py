@@ -15,10 +15,10 @@ from quixstreams.dataframe.windows.time_based import TimeWindow
 from quixstreams.models import Row, SerializationContext, SerializationError, Topic
 from quixstreams.models.topics.utils import merge_headers
 
+from ottla.common.record.key_hash import Placement, placement_for
+from ottla.common.schemas.codec.framing import frame_of
 from ottla.model.contract import MURMUR2
 from ottla.model.errors import InvalidConfigError
-from ottla.record.key_hash import Placement, placement_for
-from ottla.schemas.codec.framing import frame_of
 from ottla.streams.join_keys import On, join_key, key_of_event
 from ottla.streams.joins import EventQueue, Packed, TableJoin
 from ottla.streams.lineage import current_trace

@@ -16,7 +16,7 @@ from contextlib import closing
 from confluent_kafka import Message, TopicPartition
 from quixstreams import Application
 
-from ottla.erasing.origins import origins_in
+from ottla.common.erasing.origins import origins_in
 from ottla.model.derived_topics import is_derived
 from ottla.model.erasures import Erasure
 from ottla.model.errors import RequestTimedOutError

@@ -16,11 +16,11 @@ from typing import Any
 from confluent_kafka import Message
 from quixstreams import Application
 
-from ottla.erasing.guessed_origins import guess_origins
-from ottla.erasing.origins import Origin, origins_in
-from ottla.erasing.selectors import ErasedOrigins
+from ottla.common.erasing.guessed_origins import guess_origins
+from ottla.common.erasing.origins import Origin, origins_in
+from ottla.common.erasing.selectors import ErasedOrigins
+from ottla.common.schemas.codec.framing import frame_of
 from ottla.model.erasures import Erasure
-from ottla.schemas.codec.framing import frame_of
 from ottla.streams.fingerprints import fingerprints_in
 from ottla.streams.lineage import HEADERS, Lineage, Trace, set_trace
 from ottla.streams.topics import deserializing_through

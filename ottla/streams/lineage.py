@@ -20,8 +20,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ottla.erasing.fields import FINGERPRINT_BYTES, identity_of, plain_content
-from ottla.erasing.origins import HEADER, HEADER_PREFIX, Origin, origins_in
+from ottla.common.erasing.fields import FINGERPRINT_BYTES, identity_of, plain_content
+from ottla.common.erasing.origins import HEADER, HEADER_PREFIX, Origin, origins_in
 from ottla.streams.texts import texts_in, values_in
 
 type Origins = tuple[Origin, ...]

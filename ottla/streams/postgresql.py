@@ -15,10 +15,10 @@ If a foreign key rejects a sink's records, they are written in one transaction w
 application's other sinks hold for the same database. If the table, its primary key or a privilege
 is missing, the application exits. Generated columns are not written.
 
-A value that its column would change is refused (:mod:`ottla.loading.exact_values`); only a float
-may be rounded. For your own columns of ``json`` and ``jsonb``, a string with valid JSON is stored
-as that JSON. For ``bytea``, a string is base64 unless it has PostgreSQL's prefix for hex. A JSON
-number is a float in the application, but is written with all its digits unless the application
+A value that its column would change is refused (:mod:`ottla.common.postgresql.exact_values`); only
+a float may be rounded. For your own columns of ``json`` and ``jsonb``, a string with valid JSON is
+stored as that JSON. For ``bytea``, a string is base64 unless it has PostgreSQL's prefix for hex. A
+JSON number is a float in the application, but is written with all its digits unless the application
 changes it or makes a new dictionary.
 
 The sink needs the extra ``postgresql``.
@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from quixstreams.sinks import SinkBackpressureError
 
-from ottla.loading.changes import (
+from ottla.common.postgresql.changes import (
     Change,
     Changes,
     RowRejectedError,
@@ -40,12 +40,12 @@ from ottla.loading.changes import (
     reason_of,
     rejecting_rows,
 )
-from ottla.loading.digits import unrounded
-from ottla.loading.growth import grow
-from ottla.loading.names import column_name
-from ottla.loading.rows import Rows, Sender
-from ottla.loading.shapes import Shape, shape_in
-from ottla.loading.table import NoPrimaryKeyError, NoTableError, Table, read_table
+from ottla.common.postgresql.digits import unrounded
+from ottla.common.postgresql.growth import grow
+from ottla.common.postgresql.names import column_name
+from ottla.common.postgresql.rows import Rows, Sender
+from ottla.common.postgresql.shapes import Shape, shape_in
+from ottla.common.postgresql.table import NoPrimaryKeyError, NoTableError, Table, read_table
 from ottla.model.limits import SINK_REQUEST_TIMEOUT_MS
 from ottla.streams.retrying_sink import (
     OnRefused,

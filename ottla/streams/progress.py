@@ -36,7 +36,7 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
-from ottla.record.captured_tables import TABLES_TOPIC, captured_tables
+from ottla.common.record.captured_tables import TABLES_TOPIC, captured_tables
 from ottla.streams.connection import RESPONSE_LIMIT
 
 _log = logging.getLogger(__name__)

@@ -26,7 +26,7 @@ from typing import Any, Final, Protocol
 
 from quixstreams.sinks import BatchingSink, SinkBackpressureError, SinkBatch
 
-from ottla.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.backoff import backoff_delay_ms
 from ottla.streams.windows import closing_window
 
 SINK_FLUSH_TIMEOUT_MS: Final = 5_000

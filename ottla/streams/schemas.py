@@ -39,15 +39,15 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.settings import ProducerSettings
-from ottla.config.registry_urls import REGISTRY_ADVERTISED, parse_urls
-from ottla.loading import digits
+from ottla.common.config.registry_urls import REGISTRY_ADVERTISED, parse_urls
+from ottla.common.postgresql import digits
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.framing import frame_of, looks_like_json
+from ottla.common.schemas.codec.json_values import check_untyped, encode
+from ottla.common.schemas.codec.reviewing import review_json
+from ottla.common.schemas.codec.second_attempt import write_again
 from ottla.model.contract import NO_SCHEMA
 from ottla.model.errors import InvalidConfigError
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.framing import frame_of, looks_like_json
-from ottla.schemas.codec.json_values import check_untyped, encode
-from ottla.schemas.codec.reviewing import review_json
-from ottla.schemas.codec.second_attempt import write_again
 from ottla.streams.connection import credentials, tls_files
 from ottla.streams.contracts import Contracts
 

@@ -26,7 +26,7 @@ from quixstreams.state.rocksdb.windowed.metadata import (
 )
 from quixstreams.state.serialization import encode_integer_pair
 
-from ottla.erasing.fields import plain_content
+from ottla.common.erasing.fields import plain_content
 from ottla.streams.inputs import Inputs
 from ottla.streams.lineage import Lineage, Origins, current_trace
 from ottla.streams.texts import GONE, Shape, texts_in, values_in, without

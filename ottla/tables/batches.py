@@ -1,7 +1,8 @@
 """Turns record batches into *raw* tables: offsets, timestamps, and the bytes of each record.
 
 Python finds only where each record starts. numpy then decodes one field of all records at once, and
-Arrow copies the keys and values. The result equals :func:`~ottla.record.records.iterate_records`.
+Arrow copies the keys and values. The result equals
+:func:`~ottla.common.record.records.iterate_records`.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ottla.common.record import batch
+from ottla.common.record.checksum import crc32c
+from ottla.common.record.records import record_bytes
+from ottla.common.record.tabular import HEADERS, KEY, OFFSET, RAW_VALUE, TIMESTAMP
+from ottla.common.record.varint import encode, read_varint
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.limits import MIB, RECORDS_PER_BATCH_MAX
-from ottla.record import batch
-from ottla.record.checksum import crc32c
-from ottla.record.records import record_bytes
-from ottla.record.tabular import HEADERS, KEY, OFFSET, RAW_VALUE, TIMESTAMP
-from ottla.record.varint import encode, read_varint
 
 RAW_BYTES_MAX: Final = 8 * MIB
 """After this much decompressed data, the rest of a response goes into another table."""

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ottla.record.tabular import VALUE
+from ottla.common.record.tabular import VALUE
 
 STRUCTURED_RATIO: Final = 0.1
 """If more of the values are JSON objects or have a schema, the others are malformed."""

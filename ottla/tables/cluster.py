@@ -33,6 +33,11 @@ from ottla.client.schemas.listing import CONCURRENT_REQUESTS_MAX
 from ottla.client.schemas.reading import registry_of
 from ottla.client.schemas.versions import VERSIONS_MAX, Version, version_ids
 from ottla.client.settings import SchemaSettings, connection_options
+from ottla.common.record.batch import read_header
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.cache import Cache
+from ottla.common.schemas.codec.framing import SchemaId
+from ottla.common.schemas.model import ResolvedSchema
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
     OffsetNotAvailableError,
@@ -41,11 +46,6 @@ from ottla.model.errors import (
     TopicAuthorizationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import read_header
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.cache import Cache
-from ottla.schemas.codec.framing import SchemaId
-from ottla.schemas.model import ResolvedSchema
 from ottla.tables.errors import TableError
 from ottla.v1 import log_pb2
 

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 import pyarrow as pa
 
-from ottla.record.shapes import MISSING
+from ottla.common.record.shapes import MISSING
 from ottla.tables.column_types import JSON
 from ottla.tables.engine import evaluate
 from ottla.tables.evidence import Evidence

@@ -17,8 +17,8 @@ import msgspec
 import pyarrow as pa
 from pyarrow import types
 
-from ottla.schemas.codec.base import SchemaMismatchError, json_number, unexpected
-from ottla.schemas.codec.schema_types import BRANCH_KEY, Branch
+from ottla.common.schemas.codec.base import SchemaMismatchError, json_number, unexpected
+from ottla.common.schemas.codec.schema_types import BRANCH_KEY, Branch
 
 type Fit = Callable[[Any], Any]
 

@@ -28,15 +28,15 @@ import pyarrow as pa
 from ottla.client.admin.lists import from_all_coordinators
 from ottla.client.backoff import Retries
 from ottla.client.offset_lookup import LATEST
+from ottla.common.record.batch import RecordBatch, split_batches
+from ottla.common.record.tabular import OFFSET
+from ottla.common.record.transaction_markers import read_marker
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import RequestTimedOutError, UnsupportedVersionError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.wording import named
-from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.tabular import OFFSET
-from ottla.record.transaction_markers import read_marker
-from ottla.runtime.bounded_map import for_each
 from ottla.tables.cluster import Cluster, Log
 from ottla.v1.transactions_pb2 import ListCommitsRequest
 

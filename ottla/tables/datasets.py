@@ -18,8 +18,8 @@ import pyarrow as pa
 import pyarrow.dataset as ds
 import pyarrow.fs
 
+from ottla.common.record.tabular import OFFSET, PARTITION, RECORD_COLUMNS, TIMESTAMP
 from ottla.model.errors import OttlaError
-from ottla.record.tabular import OFFSET, PARTITION, RECORD_COLUMNS, TIMESTAMP
 from ottla.tables.batches import TIME
 from ottla.tables.decoding import column_name
 from ottla.tables.lineage import NOTHING, OTHER, TEXT, Column, origin_of

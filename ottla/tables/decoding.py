@@ -21,16 +21,16 @@ import pyarrow.compute as pc
 
 from ottla.client.errors import DeserializationError
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
+from ottla.common.record import tabular
+from ottla.common.record.builder import Headers
+from ottla.common.record.records import read_headers
+from ottla.common.record.tabular import DELETED, ERROR, HEADERS, KEY, OFFSET, RAW_VALUE, VALUE
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, looks_like_json
+from ottla.common.schemas.errors import InvalidSchemaError
 from ottla.model.errors import InvalidRecordError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
-from ottla.record import tabular
-from ottla.record.builder import Headers
-from ottla.record.records import read_headers
-from ottla.record.tabular import DELETED, ERROR, HEADERS, KEY, OFFSET, RAW_VALUE, VALUE
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, looks_like_json
-from ottla.schemas.errors import InvalidSchemaError
 from ottla.tables import column_types
 from ottla.tables.batches import TIME
 from ottla.tables.census import Census, frequent_fields

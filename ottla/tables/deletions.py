@@ -7,10 +7,10 @@ brokers do not send the empty batches that would show whether those had tombston
 
 from __future__ import annotations
 
+from ottla.common.record.batch import split_batches
+from ottla.common.record.rewriting import has_removal_mark
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import split_batches
-from ottla.record.rewriting import has_removal_mark
 from ottla.tables.position import Kept, Position
 
 

@@ -7,7 +7,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ottla.record.declared_types import CSV_ROW, TYPES_HEADER
+from ottla.common.record.declared_types import CSV_ROW, TYPES_HEADER
 from ottla.tables.batches import header_values
 from ottla.tables.column_types import JSON
 

@@ -1,8 +1,8 @@
 """Finds the natural type of one field from its declarations and all of its values so far.
 
-Values are reduced to the layouts of ``ottla.record.shapes``. A column of numbers or times has few,
-and they suggest candidate types. The first candidate that converts every value is the type. When
-it changes, the caller reads the earlier values again, so that they are checked too.
+Values are reduced to the layouts of ``ottla.common.record.shapes``. A column of numbers or times
+has few, and they suggest candidate types. The first candidate that converts every value is the
+type. When it changes, the caller reads the earlier values again, so that they are checked too.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ottla.record.shapes import (
+from ottla.common.record.shapes import (
     CODE,
     FORMATTED,
     LAYOUTS_MAX,

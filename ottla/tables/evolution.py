@@ -17,10 +17,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from msgspec import Struct
 
-from ottla.schemas.codec.avro_decoder import AvroDecoder
-from ottla.schemas.codec.avro_types import Layout, reread
-from ottla.schemas.codec.binding import plain_writer
-from ottla.schemas.codec.schema_types import (
+from ottla.common.schemas.codec.avro_decoder import AvroDecoder
+from ottla.common.schemas.codec.avro_types import Layout, reread
+from ottla.common.schemas.codec.binding import plain_writer
+from ottla.common.schemas.codec.schema_types import (
     Array,
     Field,
     Map,
@@ -31,7 +31,7 @@ from ottla.schemas.codec.schema_types import (
     branches_of,
     is_null,
 )
-from ottla.schemas.codec.shapes import Convert, unchanged
+from ottla.common.schemas.codec.shapes import Convert, unchanged
 from ottla.tables.column_types import DEPTH_MAX, JSON, NULL, array_of, fitter
 
 type Native = Callable[[pa.Array], pa.Array]

@@ -21,9 +21,9 @@ import pyarrow.compute as pc
 import pyarrow.json
 from pyarrow import types
 
+from ottla.common.record.tabular import VALUE
+from ottla.common.schemas.codec.base import SchemaMismatchError
 from ottla.model.wording import why_invalid
-from ottla.record.tabular import VALUE
-from ottla.schemas.codec.base import SchemaMismatchError
 from ottla.tables.column_types import EXACT_FLOAT_MAX, NULL, inner_types
 from ottla.tables.leaves import Path
 

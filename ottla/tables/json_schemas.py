@@ -14,9 +14,9 @@ from typing import Any, Final
 import pyarrow as pa
 from referencing.exceptions import Unresolvable
 
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.json_schema import JsonSchema
-from ottla.schemas.model import ResolvedSchema
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.json_schema import JsonSchema
+from ottla.common.schemas.model import ResolvedSchema
 from ottla.tables.column_types import DEPTH_MAX, FIELDS_MAX, NULL
 from ottla.tables.evidence import TEXT_OR_TIME
 from ottla.tables.evolution import TYPES_MAX

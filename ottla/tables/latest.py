@@ -18,9 +18,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet
 
+from ottla.common.record.tabular import KEY, RAW_VALUE
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
-from ottla.record.tabular import KEY, RAW_VALUE
 from ottla.tables.engine import connect
 from ottla.tables.errors import TableError
 

@@ -17,10 +17,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import types
 
-from ottla.record.declared_types import TYPES_HEADER, Declaration, declared_types
-from ottla.record.shapes import FORMATTED, TEXT
-from ottla.record.tabular import HEADERS, OFFSET, PARTITION, RAW_VALUE
-from ottla.schemas.codec.base import SchemaMismatchError, unexpected
+from ottla.common.record.declared_types import TYPES_HEADER, Declaration, declared_types
+from ottla.common.record.shapes import FORMATTED, TEXT
+from ottla.common.record.tabular import HEADERS, OFFSET, PARTITION, RAW_VALUE
+from ottla.common.schemas.codec.base import SchemaMismatchError, unexpected
 from ottla.tables.batches import header_values
 from ottla.tables.column_types import JSON, NULL, inner_types
 from ottla.tables.engine import evaluate

@@ -14,7 +14,13 @@ from typing import Any, Final, Self, Unpack
 import pyarrow as pa
 
 from ottla.client.settings import BOOTSTRAP_DEFAULT, SchemaOptions, SchemaSettings, read_settings
-from ottla.config.points_in_time import EPOCH, MILLISECOND, in_zone, timestamp_of, typed_moment_of
+from ottla.common.config.points_in_time import (
+    EPOCH,
+    MILLISECOND,
+    in_zone,
+    timestamp_of,
+    typed_moment_of,
+)
 from ottla.model.limits import MIB
 from ottla.model.wording import as_size, counted, named
 from ottla.tables.cluster import Cluster

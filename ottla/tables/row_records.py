@@ -14,11 +14,11 @@ from typing import Any, Final, NamedTuple
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from ottla.common.record import tabular
+from ottla.common.record.builder import Headers
+from ottla.common.record.declared_types import TYPES_HEADER
+from ottla.common.schemas.codec.scalars import EXACT_FLOAT_END
 from ottla.model.wording import named
-from ottla.record import tabular
-from ottla.record.builder import Headers
-from ottla.record.declared_types import TYPES_HEADER
-from ottla.schemas.codec.scalars import EXACT_FLOAT_END
 from ottla.tables.json_rows import UnwritableValueError, json_texts, plain, time_texts
 from ottla.tables.row_types import types_of
 

@@ -1,4 +1,4 @@
-"""Declares the types of a table's columns in the header of :mod:`ottla.record.declared_types`.
+"""Declares the types of a table's columns in the header ``ottla.types``.
 
 Rows get no header if a reader could not mistake any of their values without it.
 """
@@ -11,8 +11,8 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ottla.record import tabular
-from ottla.record.declared_types import Declared, types_header
+from ottla.common.record import tabular
+from ottla.common.record.declared_types import Declared, types_header
 from ottla.tables.json_rows import is_list, items_of, plain
 
 _MISTAKABLE: Final = r"(?i)^\s*([-+.]*\d|(true|false|nan|[-+]?inf(inity)?)\s*$|[0-9a-f]{8}-)"

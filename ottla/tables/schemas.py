@@ -22,18 +22,26 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
-from ottla.record import varint
-from ottla.record.shapes import TEXT
-from ottla.record.tabular import VALUE
-from ottla.schemas import parsing
-from ottla.schemas.codec.avro import AvroCodec
-from ottla.schemas.codec.base import Codec, SchemaMismatchError
-from ottla.schemas.codec.framing import encode_message_path, split_message_path
-from ottla.schemas.codec.protobuf import ProtobufCodec, messages_of
-from ottla.schemas.codec.protobuf_types import Descriptor, ProtobufTypes
-from ottla.schemas.codec.schema_types import Array, Map, Record, Symbols, Type, Union, short_name
-from ottla.schemas.codec.shapes import unchanged
-from ottla.schemas.model import ResolvedSchema, SchemaType
+from ottla.common.record import varint
+from ottla.common.record.shapes import TEXT
+from ottla.common.record.tabular import VALUE
+from ottla.common.schemas import parsing
+from ottla.common.schemas.codec.avro import AvroCodec
+from ottla.common.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.common.schemas.codec.framing import encode_message_path, split_message_path
+from ottla.common.schemas.codec.protobuf import ProtobufCodec, messages_of
+from ottla.common.schemas.codec.protobuf_types import Descriptor, ProtobufTypes
+from ottla.common.schemas.codec.schema_types import (
+    Array,
+    Map,
+    Record,
+    Symbols,
+    Type,
+    Union,
+    short_name,
+)
+from ottla.common.schemas.codec.shapes import unchanged
+from ottla.common.schemas.model import ResolvedSchema, SchemaType
 from ottla.tables.column_types import JSON, NULL, fields_of, inner_types, united
 from ottla.tables.evolution import column_of
 from ottla.tables.formats import Format, joined, struct_of

@@ -14,7 +14,7 @@ import duckdb
 import pyarrow as pa
 from msgspec import Struct
 
-from ottla.record.shapes import ISO_DURATION
+from ottla.common.record.shapes import ISO_DURATION
 from ottla.tables.engine import evaluate
 from ottla.tables.errors import TableError
 

@@ -24,12 +24,8 @@ from msgspec import Struct
 
 from ottla.client.offset_lookup import EARLIEST, LATEST
 from ottla.client.schemas.errors import SchemaRegistryError
-from ottla.model.errors import CorruptMessageError, InvalidRecordError
-from ottla.model.ids import TopicPartition
-from ottla.model.limits import KIB, MIB
-from ottla.model.wording import counted, named
-from ottla.record.batch import split_batches
-from ottla.record.tabular import (
+from ottla.common.record.batch import split_batches
+from ottla.common.record.tabular import (
     DELETED,
     ERROR,
     HEADERS,
@@ -40,6 +36,10 @@ from ottla.record.tabular import (
     UNTYPED,
     VALUE,
 )
+from ottla.model.errors import CorruptMessageError, InvalidRecordError
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import KIB, MIB
+from ottla.model.wording import counted, named
 from ottla.tables.batches import EPOCH, TIME, raw_tables
 from ottla.tables.cluster import Cluster, Fetched, Log
 from ottla.tables.cut import End, Filter, take_cut

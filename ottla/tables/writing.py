@@ -24,11 +24,11 @@ from ottla.client.settings import (
     ProducerSettings,
     read_settings,
 )
+from ottla.common.record import tabular
+from ottla.common.schemas.model import SchemaType
 from ottla.model.errors import InvalidConfigError, OttlaError, TransactionAbortableError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
-from ottla.record import tabular
-from ottla.schemas.model import SchemaType
 from ottla.tables.json_rows import UnwritableValueError
 from ottla.tables.retention import open_topic
 from ottla.tables.row_records import Rows, headers_of, rows_in

@@ -6,5 +6,4 @@ Read in this order:
 * ``broker_process.py`` and ``cluster_processes.py``: real brokers, which ``forked_brokers.py``
   starts quickly.
 * ``sandbox.py`` adds ``faults.py``, through ``kafka_proxy.py``.
-* ``workload.py`` and ``history.py``: clients that check the guarantees meanwhile.
 """

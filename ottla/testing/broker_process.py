@@ -25,7 +25,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import IO, Any, Final, Protocol, Self
 
-from ottla.runtime.process_clock import POLL_S, ProcessClock
+from ottla.common.runtime.process_clock import POLL_S, ProcessClock
 from ottla.testing.ports import HeldPort
 
 

@@ -22,11 +22,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
-from ottla.config.broker_config import BadConfigurationError
-from ottla.config.inter_broker_settings import SECRET_LOCATION
-from ottla.config.listeners import REPLICATION_LISTEN
-from ottla.config.sources import Found, load_broker_config
-from ottla.security.broker_secret import create_secret_file
+from ottla.common.config.brokers.broker_config import BadConfigurationError
+from ottla.common.config.brokers.inter_broker_settings import SECRET_LOCATION
+from ottla.common.config.brokers.listeners import REPLICATION_LISTEN
+from ottla.common.config.brokers.sources import Found, load_broker_config
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import BrokerProcess, Launcher, hold_free_port, spawn
 
 DEFAULTS: Final = {"default.replication.factor": "3", "min.insync.replicas": "2"}

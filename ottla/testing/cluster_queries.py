@@ -13,19 +13,19 @@ from struct import Struct
 from typing import Any, Final
 from uuid import uuid4
 
-from ottla.config.addresses import Address
-from ottla.model.errors import ERRORS_BY_CODE, OttlaError, RetriableError
-from ottla.testing.kafka_names import error_name
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.messages.create_topics import (
+from ottla.common.config.addresses import Address
+from ottla.common.wire.codec import read_response
+from ottla.common.wire.frames import read_response_header, write_request_frame
+from ottla.common.wire.messages.create_topics import (
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from ottla.wire.messages.find_coordinator import FindCoordinatorRequest
-from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
-from ottla.wire.schema import Message
+from ottla.common.wire.messages.find_coordinator import FindCoordinatorRequest
+from ottla.common.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from ottla.common.wire.schema import Message
+from ottla.model.errors import ERRORS_BY_CODE, OttlaError, RetriableError
+from ottla.testing.kafka_names import error_name
 
 TIMEOUT_S: Final = 20.0
 """For what is asked to be so, elections included."""

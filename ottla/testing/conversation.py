@@ -20,6 +20,12 @@ from struct import Struct
 from struct import error as StructError  # noqa: N812 -- it is an exception
 from typing import Final, Protocol
 
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import is_supported, read_request
+from ottla.common.wire.frames import read_request_header, write_response_frame
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.schema import Buffer
+from ottla.common.wire.varint import read_uvarint, skip_tags
 from ottla.model.errors import OttlaError
 from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from ottla.testing.faults import Faults, Order, Refused, RequestOutcome
@@ -29,12 +35,6 @@ from ottla.testing.kafka_errors import (
     names_what_it_asks,
 )
 from ottla.testing.kafka_names import api_name, error_name
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import is_supported, read_request
-from ottla.wire.frames import read_request_header, write_response_frame
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.schema import Buffer
-from ottla.wire.varint import read_uvarint, skip_tags
 
 FRAME_BYTES_MAX: Final = 2**30
 """What claims to be longer is not the protocol; responses of Kafka are at most this long."""

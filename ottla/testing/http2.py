@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import hpack
 
-from ottla.runtime.hpack_logs import hide_headers_from_log
+from ottla.common.runtime.hpack_logs import hide_headers_from_log
 
 hide_headers_from_log()
 

@@ -20,11 +20,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import response_class
-from ottla.wire.messages.metadata import MetadataResponseBroker
-from ottla.wire.plan import is_within
-from ottla.wire.schema import Message
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import response_class
+from ottla.common.wire.messages.metadata import MetadataResponseBroker
+from ottla.common.wire.plan import is_within
+from ottla.common.wire.schema import Message
 
 UNKNOWN_TOPIC_OR_PARTITION: Final = 3
 FETCH_SESSION_ID_NOT_FOUND: Final = 70

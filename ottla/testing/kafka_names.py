@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Final
 
-from ottla.wire.messages.catalogue import APIS
+from ottla.common.wire.messages.catalogue import APIS
 
 ERROR_NAMES: Final = {
     -1: "UNKNOWN_SERVER_ERROR",

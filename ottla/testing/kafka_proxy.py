@@ -24,12 +24,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, cast
 
+from ottla.common.wire.schema import Buffer
 from ottla.testing.conversation import Conversation
 from ottla.testing.faults import Faults
 from ottla.testing.grpc_conversation import GrpcConversation
 from ottla.testing.listening import stop_listening
 from ottla.testing.ports import HeldPort
-from ottla.wire.schema import Buffer
 
 DELAYED_BYTES_MAX: Final = 4 * 1024 * 1024
 """On their way on one connection; then the client is not read until some have arrived."""

@@ -24,11 +24,11 @@ from tempfile import TemporaryDirectory
 from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self
 
-from ottla.config.addresses import Address
-from ottla.config.inter_broker_settings import SECRET, SECRET_LOCATION
-from ottla.config.listeners import REPLICATION_LISTEN
-from ottla.config.registry_settings import REGISTRY_LISTEN
-from ottla.security.broker_secret import create_secret_file
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.inter_broker_settings import SECRET, SECRET_LOCATION
+from ottla.common.config.brokers.listeners import REPLICATION_LISTEN
+from ottla.common.config.brokers.registry_settings import REGISTRY_LISTEN
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing import forked_brokers
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 from ottla.testing.cluster_processes import DEFAULTS

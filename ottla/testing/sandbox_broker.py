@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_queries import ClusterQueries
 from ottla.testing.faults import Order, Refused, RequestOutcome

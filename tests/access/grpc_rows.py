@@ -16,7 +16,7 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 import ottla.v1
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.origins import Origin
 from ottla.model.topic_names import SCHEDULED_RECORDS
 from ottla.v1 import share_groups_pb2, share_groups_pb2_grpc
 from tests.access.kafka_rows import (

@@ -12,16 +12,16 @@ from typing import Any
 from uuid import UUID
 
 from compat.rights.messages import filled
-from ottla.config.share_settings import DEAD_LETTER_TOPIC
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.api_versions import ApiVersionsRequest
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.messages.incremental_alter_configs import (
+from ottla.common.config.brokers.share_settings import DEAD_LETTER_TOPIC
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import (
     ACTIVE_GROUP,
@@ -95,7 +95,7 @@ async def served_versions(broker: SecuredBroker) -> dict[str, range]:
 def request_class(key: str) -> Any:
     api = APIS[ApiKey[key]]
     return getattr(
-        importlib.import_module(f"ottla.wire.messages.{api.module}"), f"{api.name}Request"
+        importlib.import_module(f"ottla.common.wire.messages.{api.module}"), f"{api.name}Request"
     )
 
 

@@ -17,20 +17,20 @@ from google.protobuf.message_factory import GetMessageClass
 
 from compat.rights.messages import filled
 from ottla.client import Admin, Producer
-from ottla.grpc_common.fields import field_start
+from ottla.common.grpc.fields import field_start
+from ottla.common.record.compression import Codec
+from ottla.common.wire.frames import write_request_frame
+from ottla.common.wire.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from ottla.model import dead_letters
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.compression import Codec
 from ottla.v1.types_pb2 import Error
-from ottla.wire.frames import write_request_frame
-from ottla.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from tests.access.grpc_rows import METHODS, call, is_accepted
 from tests.access.kafka_rows import VALUES, error_codes, request_class
 from tests.access.rights import Entrance, Oversized, Row

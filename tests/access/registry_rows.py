@@ -6,7 +6,7 @@ and need no parser: anything but 403 means that the rights were sufficient.
 
 from __future__ import annotations
 
-from ottla.http_api.registry.routes import routes_of
+from ottla.broker.http.api.registry.routes import routes_of
 from tests.access.rights import NO_RIGHT, Row
 from tests.access.secured_broker import TOPIC, SecuredBroker
 from tests.http.clients import request

@@ -16,19 +16,19 @@ import grpc
 from ottla.broker.lifecycle import Broker
 from ottla.cli.server.console import console_of
 from ottla.client import Admin, NewTopic, Producer
-from ottla.config.broker_config import broker_config
-from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
-from ottla.model.errors import UnknownTopicOrPartitionError
-from ottla.model.ids import TopicPartition
-from ottla.wire.messages.alter_share_group_offsets import (
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.wire.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
     AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,
 )
-from ottla.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
-from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
-from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
-from ottla.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from ottla.common.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from ottla.common.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from ottla.common.wire.messages.sasl_handshake import SaslHandshakeRequest
+from ottla.common.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
+from ottla.model.errors import UnknownTopicOrPartitionError
+from ottla.model.ids import TopicPartition
 from tests.access.rights import Holding
 from tests.cluster.world import SlowDisk
 from tests.console.browser import basic, visit

@@ -8,13 +8,13 @@ import grpc
 import pytest
 import pytest_asyncio
 
+from ottla.broker.grpc.logins import Logins
+from ottla.broker.grpc.tls_relay import peer_name
 from ottla.cluster.rpc.follow.framing import PREFACE
-from ottla.grpc_api.logins import Logins
-from ottla.grpc_api.tls_relay import peer_name
+from ottla.common.runtime.broker_memory import BrokerMemory
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.pending_logins import CONNECTION_BYTES
 from ottla.model.memory_budget import GRPC_CONNECTION_BYTES, MemoryBudget
-from ottla.runtime.broker_memory import BrokerMemory
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.pending_logins import CONNECTION_BYTES
 from tests.access.secured_broker import PASSWORD, USER, SecuredBroker, basic
 from tests.cluster.rpc.follow.ends import Site, echoed
 from tests.http.clients import request

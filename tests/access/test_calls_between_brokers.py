@@ -10,21 +10,21 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin, ConfigResource, NewTopic, Producer
-from ottla.config.broker_config import broker_config
-from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
-from ottla.model.replacing import replace
-from ottla.runtime.system_clock import SystemClock
-from ottla.security.broker_secret import PROOF_HEADER, BrokerSecret
-from ottla.security.tls import channel_credentials
-from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties
-from ottla.testing.broker_process import free_port
-from ottla.wire.messages.write_txn_markers import (
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.security.broker_secret import PROOF_HEADER, BrokerSecret
+from ottla.common.security.tls import channel_credentials
+from ottla.common.wire.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
+from ottla.model.replacing import replace
+from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties
+from ottla.testing.broker_process import free_port
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.key_rows import KEY_ROWS
 from tests.access.secured_broker import exchange

@@ -13,10 +13,10 @@ from cryptography import x509
 from ottla.broker.lifecycle import Broker
 from ottla.cli.server.console import console_of
 from ottla.client import Admin, Consumer, NewTopic, Producer
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.security.tls import channel_credentials, client_context
+from ottla.common.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from ottla.model.errors import AuthenticationError, OttlaError
-from ottla.security.tls import channel_credentials, client_context
-from ottla.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.access.grpc_rows import GRPC_ROWS, METHODS
 from tests.access.secured_broker import exchange
 from tests.access.test_calls_between_brokers import PATHS

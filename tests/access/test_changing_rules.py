@@ -7,16 +7,16 @@ import logging
 import pytest
 
 from ottla.client import Consumer, Producer
+from ottla.common.wire.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+)
+from ottla.common.wire.messages.describe_acls import DescribeAclsRequest
+from ottla.common.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from ottla.model.acls import AclFilter, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import TopicAuthorizationError
 from ottla.v1.cluster_pb2 import ListRecentChangesResponse
-from ottla.wire.messages.add_partitions_to_txn import (
-    AddPartitionsToTxnRequest,
-    AddPartitionsToTxnTopic,
-)
-from ottla.wire.messages.describe_acls import DescribeAclsRequest
-from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.access import kafka_rows
 from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import APPEND, GRPC_ROWS, PARTITIONS, call, open_call

@@ -8,8 +8,8 @@ import ssl
 import pytest
 
 from ottla.client import Admin, NewTopic
+from ottla.common.security.tls import client_context
 from ottla.model.acls import CLUSTER, Operation
-from ottla.security.tls import client_context
 from tests.access.test_certificate_or_login import PASSWORD, RULES, closed
 from tests.console.browser import basic
 from tests.security.test_access_rules import rule

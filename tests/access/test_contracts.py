@@ -4,9 +4,9 @@ import pytest
 
 from ottla.client import NewTopic, Producer
 from ottla.client.admin.key_sample import recent_record
-from ottla.record.key_hash import crc32_partition
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.record.key_hash import crc32_partition
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 from tests.access.secured_broker import PASSWORD, USER, rule
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

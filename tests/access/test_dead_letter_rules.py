@@ -9,6 +9,7 @@ from ottla.cluster.serving.access.administration import AuthorizedConfigsService
 from ottla.cluster.serving.access.dead_letters import copy_refusal
 from ottla.cluster.serving.access.records import AuthorizedProduceService
 from ottla.cluster.serving.access.service import BrokerAccessService
+from ottla.common.record.batch import split_batches
 from ottla.model.acls import PatternType
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.dead_letters import AUTHOR_KEYS, COPY_SETTING, TOPIC, TOPIC_SETTING
@@ -17,7 +18,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from tests.access.checked_services import Cluster, Service, outcome, rule_of
 from tests.batches import batch
 from tests.cluster.serving.services.test_authorized_produce import ann  # noqa: F401

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from ottla.client import Admin
+from ottla.common.record.compression import Codec
 from ottla.model import dead_letters
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidConfigError, TopicAuthorizationError
-from ottla.record.compression import Codec
 from ottla.v1.pubsub_pb2 import SubscribeRequest
 from ottla.v1.pubsub_pb2_grpc import PubSubStub
 from tests.access.record_rows import end_offset, kafka_produce, letter_for

@@ -8,23 +8,23 @@ from threading import Event
 import grpc
 import pytest
 
+from ottla.broker.grpc.callers import Callers
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.http.port.client import Client
 from ottla.broker.metrics_login import AsCall
 from ottla.client import Admin, AuthenticationError, Consumer
 from ottla.cluster.api.gate import Gate
-from ottla.grpc_api.callers import Callers
-from ottla.grpc_api.calls import Calls
-from ottla.http.client import Client
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import BrokerMetrics
-from ottla.model.errors import AuthenticationUnavailableError
-from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.passwords import Passwords, credential_for
-from ottla.v1 import cluster_pb2, cluster_pb2_grpc
-from ottla.wire.messages.alter_user_scram_credentials import (
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.security.passwords import Passwords, credential_for
+from ottla.common.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
 )
-from ottla.wire.messages.api_versions import ApiVersionsRequest
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest
+from ottla.model.errors import AuthenticationUnavailableError
+from ottla.model.users import ScramMechanism, UserMechanism
+from ottla.v1 import cluster_pb2, cluster_pb2_grpc
 from tests.access.secured_broker import PASSWORD, SECRET, TOPIC, USER, SecuredBroker, exchange, rule
 from tests.console.browser import basic
 

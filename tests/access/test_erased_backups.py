@@ -5,13 +5,13 @@ import shutil
 
 import pytest
 
-from ottla.backup.capture import create_backup
-from ottla.backup.erasures import erasure_count
-from ottla.backup.selection import Selection
-from ottla.backup.store import open_backups
 from ottla.cli.backup.restoring import add_erasures
 from ottla.cli.erase.status import locations_of
 from ottla.cli.failure import CommandError
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.erasures import erasure_count
+from ottla.tools.backup.selection import Selection
+from ottla.tools.backup.store import open_backups
 from tests.access.secured_broker import TOPIC, rule
 from tests.access.test_erasures import KEY, as_user, broker  # noqa: F401
 

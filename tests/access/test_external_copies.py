@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.client.admin.external_copies import new_copy_id, repeat_erasure, report_copy
-from ottla.erasing.selectors import Selector
+from ottla.common.erasing.selectors import Selector
 from ottla.model.erasure_requests import HolderKind, TopicSelection
 from ottla.model.errors import (
     ClusterAuthorizationError,

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from ottla.security.tls import client_context
+from ottla.common.security.tls import client_context
 from tests.access.test_certificate_or_login import PASSWORD, RULES, closed
 from tests.console.browser import basic
 from tests.http.clients import connected, request

@@ -6,10 +6,10 @@ import pytest
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.common.runtime.cache import entry_bytes
+from ottla.common.runtime.logging import DIAGNOSTICS_SILENCE_MS
 from ottla.model.acls import Operation
 from ottla.model.limits import SMALL_CACHE_BYTES_MAX
-from ottla.runtime.cache import entry_bytes
-from ottla.runtime.logging import DIAGNOSTICS_SILENCE_MS
 from tests.access.checked_services import Cluster
 from tests.cluster.world import ManualClock
 

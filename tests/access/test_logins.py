@@ -11,14 +11,16 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.wire.messages.describe_user_scram_credentials import (
+    DescribeUserScramCredentialsRequest,
+)
+from ottla.common.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from ottla.common.wire.messages.sasl_handshake import SaslHandshakeRequest
 from ottla.model.errors import OttlaError
-from ottla.wire.messages.describe_user_scram_credentials import DescribeUserScramCredentialsRequest
-from ottla.wire.messages.metadata import MetadataRequest
-from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
-from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
 from tests.access.grpc_rows import PARTITIONS, call, open_call
 from tests.access.rights import holding
 from tests.access.secured_broker import PASSWORD, SETTINGS, TOPIC, USER, exchange

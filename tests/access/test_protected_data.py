@@ -7,13 +7,13 @@ import pytest
 
 from ottla.broker.lifecycle import Broker
 from ottla.client import Admin, AuthenticationError, Producer
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.posix import PosixFileSystem, close_to_others
 from ottla.model.acl_set import AclSet
 from ottla.model.data_protection import DataProtection
 from ottla.model.errors import InvalidConfigError
 from ottla.model.image import ClusterImage
 from ottla.model.metadata_levels import DATA_PROTECTION
-from ottla.runtime.posix import PosixFileSystem, close_to_others
 from tests.access.secured_broker import rule
 
 RULES = {"authorizer.enable": "true", "super.users": "User:ANONYMOUS"}

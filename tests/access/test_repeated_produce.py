@@ -2,8 +2,12 @@
 
 import pytest
 
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
 from ottla.model.errors import TopicAuthorizationError
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.access.secured_broker import TOPIC, exchange, rule
 from tests.batches import batch
 

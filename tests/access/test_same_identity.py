@@ -10,21 +10,21 @@ import grpc
 import pytest
 
 from compat.rights.messages import filled
+from ottla.broker.grpc.callers import Callers
 from ottla.client import Admin
 from ottla.client.addresses import Address
 from ottla.client.connections import Connections
 from ottla.client.settings import CLIENT_ID_BYTES_MAX, ConnectionSettings
 from ottla.cluster.api.access import CLIENT_ID
-from ottla.grpc_api.callers import Callers
+from ottla.common.security.passwords import Passwords, credential_for
+from ottla.common.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
+from ottla.common.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from ottla.common.wire.messages.sasl_handshake import SaslHandshakeRequest
 from ottla.model.errors import AuthenticationError
 from ottla.model.limits import USER_NAME_CHARACTERS_MAX
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.passwords import Passwords, credential_for
 from ottla.v1.cluster_pb2 import DescribeClusterRequest, DescribeClusterResponse
-from ottla.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
-from ottla.wire.messages.metadata import MetadataRequest
-from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
-from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
 from tests.access.grpc_rows import call
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, SecuredBroker, exchange, rule
 from tests.integration.token_provider import Provider

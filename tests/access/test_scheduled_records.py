@@ -6,6 +6,14 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from ottla.client import Consumer, NewTopic, Producer, blocking
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
@@ -16,10 +24,6 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.key_hash import partition_for_key
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.access.secured_broker import (
     PASSWORD,
     TOPIC,

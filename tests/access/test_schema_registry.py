@@ -5,7 +5,7 @@ from collections import defaultdict
 
 import pytest
 
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.model import Schema, SchemaType
 from tests.access.registry_rows import REGISTRY_ROUTES, REGISTRY_ROWS
 from tests.access.rights import holding
 from tests.access.secured_broker import TOPIC

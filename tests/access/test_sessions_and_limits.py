@@ -12,12 +12,12 @@ from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.dead_letters import RESEND_TARGETS_MAX, batches_refusal
 from ottla.cluster.serving.access.delivery import AuthorizedShareSession
 from ottla.cluster.serving.access.records import AuthorizedFetchSession
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
 from ottla.model import dead_letters
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import GroupAuthorizationError, InvalidRecordError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
 from tests.cluster.serving.services.test_authorized_produce import Metadata, ann  # noqa: F401
 
 WEB = TopicPartition("web", 0)

@@ -23,11 +23,11 @@ import pytest
 import pytest_asyncio
 
 from ottla.client import Keys
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.catalogue import APIS
 from ottla.model.image import QuotaEntity
 from ottla.model.limits import MIB
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.catalogue import APIS
 from tests.access.console_rows import CONSOLE_ROWS
 from tests.access.grpc_rows import BETWEEN_BROKERS, GRPC_ROWS, METHODS
 from tests.access.http_key_rows import HTTP_KEY_ROWS
@@ -105,7 +105,7 @@ def carries_records(request):
     if request not in ApiKey.__members__:
         return re.search("/v1/topics/|/records|/dead-letters", request) is not None
     api = APIS[ApiKey[request]]
-    module = importlib.import_module(f"ottla.wire.messages.{api.module}")
+    module = importlib.import_module(f"ottla.common.wire.messages.{api.module}")
     return any(
         kafka_has_records(getattr(module, api.name + end)) for end in ("Request", "Response")
     )

@@ -10,14 +10,14 @@ from click.testing import CliRunner
 
 from ottla.cli.access.commands import acl
 from ottla.cli.access.quotas import quota
-from ottla.health.access_checks import check_super_users, check_unmatchable
-from ottla.health.collect import Collector
+from ottla.common.security.access import AccessRules
 from ottla.model.acls import Operation, PatternType, Permission, Resource, ResourceType
 from ottla.model.errors import InvalidRequestError
 from ottla.model.image import QuotaEntity
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import is_unmatchable_super_user, quota_problem, rule_problem
-from ottla.security.access import AccessRules
+from ottla.tools.health.access_checks import check_super_users, check_unmatchable
+from ottla.tools.health.collect import Collector
 from tests.access.kafka_rows import error_codes, send
 from tests.access.secured_broker import TOPIC, USER, rule
 from tests.console.browser import visit

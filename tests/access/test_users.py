@@ -8,9 +8,9 @@ from ottla.cli.access.commands import acl, user
 from ottla.cli.access.quotas import quota
 from ottla.client import Admin
 from ottla.client.admin.users import plan_removal, remove_user, save_user
-from ottla.health.collect import Collector
 from ottla.model.acls import Permission
 from ottla.model.errors import InvalidRequestError, UnacceptableCredentialError
+from ottla.tools.health.collect import Collector
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, SecuredBroker, rule
 from tests.access.test_unmatchable import run
 from tests.console.browser import hidden_fields, visit

@@ -4,8 +4,8 @@ import hashlib
 
 import pytest
 
-from ottla.connect.jars import LOCK, InstalledJars
-from ottla.connect.plugin import plugin_directory
+from ottla.tools.connect.jars import LOCK, InstalledJars
+from ottla.tools.connect.plugin import plugin_directory
 from tests.advice.server_errors import Operator
 from tests.advice.user import User
 from tests.cli.deployment.servers import local_servers

@@ -34,15 +34,15 @@ MENTIONS = {
     ("cli/main.py", "up"),  # which it removes from the errors on a server
     ("cli/server/local_cluster_plan.py", "up"),
     ("cli/server/secure.py", "up"),
-    ("console/templates/login.html", "server plan"),
-    ("console/templates/login.html", "up --secure"),
+    ("tools/console/templates/login.html", "server plan"),
+    ("tools/console/templates/login.html", "up --secure"),
     ("controller/features.py", "cluster finish-upgrade"),
-    ("security/certificates.py", "certs create"),
-    ("security/expiry.py", "certs create"),
+    ("common/security/certificates.py", "certs create"),
+    ("common/security/expiry.py", "certs create"),
 }
 """These name a command as the origin of something; they do not recommend it."""
 
-FINDINGS_OF = {"health/disk_remedies.py": "health/disk_checks.py"}
+FINDINGS_OF = {"tools/health/disk_remedies.py": "tools/health/disk_checks.py"}
 """Files that write commands for the findings of another file."""
 
 

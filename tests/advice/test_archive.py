@@ -97,7 +97,7 @@ def test_lost_chunk_is_repaired_without_a_loss(user, tmp_path):
         user.connect_to(cluster.bootstrap)
         assert "events-0" in read(cluster, 9)
         with user.resolving(
-            "health/archive_checks.py:check_reads", "archive repair", "of events-0", held=held
+            "tools/health/archive_checks.py:check_reads", "archive repair", "of events-0", held=held
         ) as advice:
             assert "--backup" in advice.follow(status=1)
             assert "repaired from backup" in advice.follow("--backup", backups)

@@ -178,11 +178,13 @@ def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
     wiped = wipe(cluster, 2)
 
     found = eventually(lambda: user.finding("lost its data"))
-    command = user.copy("health/cluster_checks.py", "cluster readmit-voter", found)
+    command = user.copy("tools/health/cluster_checks.py", "cluster readmit-voter", found)
     brokers = eventually(
         lambda: "readmit" in (text := page(cluster.brokers[0], "/brokers")) and text
     )
-    assert command == user.copy("console/templates/brokers.html", "cluster readmit-voter", brokers)
+    assert command == user.copy(
+        "tools/console/templates/brokers.html", "cluster readmit-voter", brokers
+    )
     logs = "\n".join(broker.stderr() for broker in cluster.brokers)
     assert command == user.copy("cluster/quorum/raft/handshake.py", "cluster readmit-voter", logs)
     assert "its votes are in" not in logs  # the controller's rejection, which has no command

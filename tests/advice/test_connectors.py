@@ -50,7 +50,7 @@ def test_missing_worker_is_started(user, broker, tmp_path, fake_java):
     with (
         ExitStack() as stack,
         user.resolving(
-            "health/connector_checks.py:check_worker",
+            "tools/health/connector_checks.py:check_worker",
             "connect up",
             "No Kafka Connect worker is running for connector shop:",
         ) as advice,
@@ -69,7 +69,9 @@ def test_failed_connector_is_described_and_restarted(user, broker):
         worker.fail("shop", "a.B: no login")
 
         with user.resolving(
-            "health/connector_checks.py:_described", "connect describe", "Connector shop has failed"
+            "tools/health/connector_checks.py:_described",
+            "connect describe",
+            "Connector shop has failed",
         ) as advice:
             assert "no login" in advice.follow()
             user.run("connect", "restart", "shop")
@@ -87,7 +89,7 @@ def test_dead_letters_of_a_loader_are_shown_and_resent(user, broker):
         worker.loads = {"dead_letters": 1}
 
         with user.resolving(
-            "health/connector_checks.py:check_connectors",
+            "tools/health/connector_checks.py:check_connectors",
             "connect dead-letters",
             "Connector events has 1 dead letter",
         ) as advice:
@@ -108,7 +110,10 @@ def test_group_without_a_translated_offset_is_reset_to_the_beginning(user, broke
 
         blocked = user.run("connect", "wait", "groups", "--timeout", "0", status=1)
         user.follow(
-            "connect/positions.py", "group reset-offsets --to-earliest --topic", blocked, "--yes"
+            "tools/connect/positions.py",
+            "group reset-offsets --to-earliest --topic",
+            blocked,
+            "--yes",
         )
 
     assert "users" in user.run("group", "lag", "billing")

@@ -104,7 +104,7 @@ def test_doctor_advises_to_reinstate_a_broker_that_an_operator_demoted(user, adm
     user.run("cluster", "demote", 2)
 
     with user.resolving(
-        "health/degradation_checks.py:check_demotions",
+        "tools/health/degradation_checks.py:check_demotions",
         "cluster reinstate",
         "demoted by an operator",
         held=held,

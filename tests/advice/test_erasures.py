@@ -8,11 +8,11 @@ from ottla.client import Admin as AsyncAdmin
 from ottla.client import NewTopic, OffsetRange
 from ottla.client.blocking import Admin, Producer
 from ottla.controller.requests import ReportCopy
-from ottla.health.erasure_checks import STUCK_MS
 from ottla.model.errors import PolicyViolationError
 from ottla.model.external_copies import COPY_TOPICS_MAX, TOPICS_PER_COPY_MAX
 from ottla.model.replacing import replace
 from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.tools.health.erasure_checks import STUCK_MS
 from tests.access.test_external_copies import LOADER, catch_up
 from tests.advice.test_archive import archive, read
 from tests.advice.user import eventually
@@ -42,7 +42,7 @@ def test_erasure_is_reported_until_the_broker_that_was_down_has_confirmed_it(use
         assert "broker 2" in user.follow("cli/erase/run.py", "erase status", started, status=1)
         assert user.findings("is not confirmed") == []
         with user.resolving(
-            "health/erasure_checks.py:check_stuck",
+            "tools/health/erasure_checks.py:check_stuck",
             "erase status",
             "is not confirmed",
             change=requested_long_ago,

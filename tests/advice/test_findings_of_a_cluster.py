@@ -53,16 +53,22 @@ def test_stopped_broker_is_shown_and_started(user, cluster):
 
     with (
         user.resolving(
-            "health/cluster_checks.py:_silent_broker", "cluster status", "is not serving", held=held
+            "tools/health/cluster_checks.py:_silent_broker",
+            "cluster status",
+            "is not serving",
+            held=held,
         ) as broker,
         user.resolving(
-            "health/cluster_checks.py:check_quorum", "cluster status", "be reached", held=held
+            "tools/health/cluster_checks.py:check_quorum", "cluster status", "be reached", held=held
         ) as voter,
         user.resolving(
-            "health/cluster_checks.py:check_partitions", "cluster status", "offline", held=held
+            "tools/health/cluster_checks.py:check_partitions",
+            "cluster status",
+            "offline",
+            held=held,
         ) as offline,
         user.resolving(
-            "health/cluster_checks.py:check_partitions",
+            "tools/health/cluster_checks.py:check_partitions",
             "cluster status",
             "under-replicated",
             held=held,
@@ -82,7 +88,7 @@ def test_voters_without_a_majority_are_shown_and_started(user, cluster):
         broker.kill()
 
     with user.resolving(
-        "health/cluster_checks.py:check_quorum", "cluster status", "no controller", held=held
+        "tools/health/cluster_checks.py:check_quorum", "cluster status", "no controller", held=held
     ) as advice:
         assert "quorum" in advice.follow(status=1)
         cluster.start()
@@ -93,7 +99,10 @@ def test_voter_that_lost_its_directory_is_readmitted(user, cluster):
     wiped = wipe(cluster, 2)
 
     with user.resolving(
-        "health/cluster_checks.py:check_quorum", "cluster readmit-voter", "lost its data", held=held
+        "tools/health/cluster_checks.py:check_quorum",
+        "cluster readmit-voter",
+        "lost its data",
+        held=held,
     ) as advice:
         advice.follow("--yes")
         wiped.wait_ready()
@@ -103,7 +112,7 @@ def test_single_replica_gets_more(user, cluster):
     place_record(user, cluster, 0)
 
     with user.resolving(
-        "health/cluster_checks.py:_more_replicas",
+        "tools/health/cluster_checks.py:_more_replicas",
         "topic alter --replication-factor",
         "with one replica",
     ) as advice:
@@ -115,7 +124,7 @@ def test_two_replicas_that_must_both_be_in_sync_get_a_third(user, cluster):
     user.run("topic", "alter", "web", "--config", "min.insync.replicas=2")
 
     with user.resolving(
-        "health/cluster_checks.py:_more_replicas",
+        "tools/health/cluster_checks.py:_more_replicas",
         "topic alter --replication-factor",
         "min.insync.replicas is 2",
     ) as advice:
@@ -127,7 +136,7 @@ def test_min_insync_replicas_is_lowered_with_its_risk_stated(user, cluster):
     user.run("topic", "alter", "web", "--config", "min.insync.replicas=3")
 
     with user.resolving(
-        "health/cluster_checks.py:check_replication",
+        "tools/health/cluster_checks.py:check_replication",
         "topic alter --config",
         "min.insync.replicas is 3",
     ) as advice:
@@ -144,13 +153,13 @@ def test_uneven_leaders_are_elected_and_spread(user, cluster):
             producer.send("web", b"x", partition=number)
 
     with user.resolving(
-        "health/cluster_checks.py:check_partitions",
+        "tools/health/cluster_checks.py:check_partitions",
         "cluster elect-leaders",
         "not led by their preferred",
     ) as advice:
         advice.follow()
     with user.resolving(
-        "health/cluster_checks.py:check_placement", "cluster rebalance", "its share"
+        "tools/health/cluster_checks.py:check_placement", "cluster rebalance", "its share"
     ) as advice:
         advice.follow("--yes")
 
@@ -168,7 +177,7 @@ def test_kept_records_are_dumped_and_removed(user, cluster):
     cluster.brokers[2].start()
 
     with user.resolving(
-        "health/cluster_checks.py:check_kept_records", "log dump --records", "keeps records"
+        "tools/health/cluster_checks.py:check_kept_records", "log dump --records", "keeps records"
     ) as advice:
         assert "only on one" in advice.follow()
         shutil.rmtree(advice.arguments()[-1])
@@ -190,7 +199,9 @@ def test_stray_of_a_deleted_topic_is_removed_and_another_is_dumped_first(user, c
     eventually(lambda: not deleted.exists())
 
     with user.resolving(
-        "health/cluster_checks.py:check_stray_directories", "log dump --records", "1 stray log"
+        "tools/health/cluster_checks.py:check_stray_directories",
+        "log dump --records",
+        "1 stray log",
     ) as advice:
         assert "first" in advice.follow()
         shutil.rmtree(advice.arguments()[-1])

@@ -41,7 +41,7 @@ def test_segments_are_shortened_to_fit_the_retention(user, address):
     send(address, "-short")
 
     with user.resolving(
-        "health/cluster_checks.py:check_retention", "topic alter --config", "(segment.ms)"
+        "tools/health/cluster_checks.py:check_retention", "topic alter --config", "(segment.ms)"
     ) as advice:
         assert "loses its records soon after they are 1 h old" in advice.remedy
         advice.follow()
@@ -52,7 +52,9 @@ def test_segments_are_made_smaller_than_the_retention(user, address):
     send(address, "small")
 
     with user.resolving(
-        "health/settings_checks.py:check_retained_sizes", "topic alter --config", "(segment.bytes)"
+        "tools/health/settings_checks.py:check_retained_sizes",
+        "topic alter --config",
+        "(segment.bytes)",
     ) as advice:
         advice.follow()
 
@@ -62,7 +64,10 @@ def test_group_without_members_is_shown_and_catches_up(user, address):
     user.run("group", "reset-offsets", "late", "--topic", "old", "--to-earliest", "--yes")
 
     with user.resolving(
-        "health/client_checks.py:check_backlogs", "group lag", "without members", changes={"late"}
+        "tools/health/client_checks.py:check_backlogs",
+        "group lag",
+        "without members",
+        changes={"late"},
     ) as advice:
         assert "old" in advice.follow()
         user.run("consume", "old", "--group", "late", "--max", 1)
@@ -75,7 +80,7 @@ def test_missed_records_are_shown_until_a_reset(user, address):
         admin.delete_records({TopicPartition("brief", 0): 1})
 
     with user.resolving(
-        "health/client_checks.py:check_missed_records",
+        "tools/health/client_checks.py:check_missed_records",
         "group lag",
         "missed up to 1 record",
         changes={"absent"},
@@ -91,7 +96,7 @@ def test_group_that_commits_nothing_is_shown_and_commits(user, address):
     with (
         Consumer("poison", bootstrap_servers=address, group_id="stuck", **options) as consumer,
         user.resolving(
-            "health/client_checks.py:check_backlogs", "group lag", "has committed nothing"
+            "tools/health/client_checks.py:check_backlogs", "group lag", "has committed nothing"
         ) as advice,
     ):
         assert "poison" in advice.follow()
@@ -104,7 +109,7 @@ def test_idle_member_is_shown_and_stopped(user, address):
         Consumer("narrow", bootstrap_servers=address, group_id="crowd"),
         Consumer("narrow", bootstrap_servers=address, group_id="crowd") as second,
         user.resolving(
-            "health/client_checks.py:check_groups", "group describe", "no partition to read"
+            "tools/health/client_checks.py:check_groups", "group describe", "no partition to read"
         ) as advice,
     ):
         assert "nothing" in advice.follow()
@@ -121,7 +126,7 @@ def test_member_that_holds_up_a_rebalance_is_shown_and_resumed(user, address):
         stack.enter_context(running("consume", "wide", "--group", "slow"))
 
         with user.resolving(
-            "health/client_checks.py:check_groups", "group describe", "rebalancing", held=held
+            "tools/health/client_checks.py:check_groups", "group describe", "rebalancing", held=held
         ) as advice:
             assert "Reconciling" in advice.follow()
             first.send_signal(signal.SIGCONT)
@@ -140,7 +145,7 @@ def test_hanging_transaction_is_aborted(user, address):
         producer.send_and_wait("payments", b"open")
 
         with user.resolving(
-            "health/client_checks.py:check_transactions",
+            "tools/health/client_checks.py:check_transactions",
             "transaction abort",
             "Transaction pay",
             change=begun_long_ago,
@@ -161,7 +166,7 @@ def test_waiting_jobs_are_shown_and_worked_off(user, address):
     send(address, "waiting", age_ms=HOUR_MS)
 
     with user.resolving(
-        "health/client_checks.py:check_queues",
+        "tools/health/client_checks.py:check_queues",
         "queue describe",
         "Queue waiting has 1 waiting record",
         changes={"waiting"},
@@ -180,7 +185,7 @@ def test_dead_letters_are_shown_and_resent(user, address):
     work_off(address, "mail", reject)
 
     with user.resolving(
-        "health/client_checks.py:check_queues",
+        "tools/health/client_checks.py:check_queues",
         "queue dead-letters",
         "Queue mail has 1 dead letter",
         changes={"mail", "dlq.mail"},
@@ -202,7 +207,7 @@ def test_dead_letters_of_a_consumer_group_are_shown_and_discarded(user, address)
         consumer.commit()
 
     with user.resolving(
-        "health/client_checks.py:check_dead_letters",
+        "tools/health/client_checks.py:check_dead_letters",
         "queue dead-letters",
         "Group stats has 1 dead letter",
         changes={"dlq.stats"},
@@ -218,7 +223,7 @@ def test_dead_letters_without_their_topic_are_shown_and_written(user, address):
     with (
         Worker("orphan", reject, bootstrap_servers=address, allow_auto_create_topics=False),
         user.resolving(
-            "health/client_checks.py:check_queues",
+            "tools/health/client_checks.py:check_queues",
             "queue describe",
             "Queue orphan cannot write",
             changes={"orphan"},
@@ -238,7 +243,7 @@ def test_queue_of_an_earlier_version_is_protected_from_retention(user, address):
         admin.alter_configs({ConfigResource.group("earlier"): [unset]})
 
     with user.resolving(
-        "health/client_checks.py:check_queues",
+        "tools/health/client_checks.py:check_queues",
         "queue alter --config",
         "Retention deletes the records of queue earlier",
     ) as advice:
@@ -251,17 +256,17 @@ def test_rules_and_quotas_that_cannot_match_are_listed_and_removed(user, address
     user.run("quota", "set", "ann*", "producer_byte_rate=1000", "--force")
 
     with user.resolving(
-        "health/access_checks.py:check_unmatchable", "acl list", "allow rule"
+        "tools/health/access_checks.py:check_unmatchable", "acl list", "allow rule"
     ) as advice:
         assert "cannot match" in advice.follow()
         user.run("acl", "remove", "ann*")
     with user.resolving(
-        "health/access_checks.py:check_unmatchable", "acl list", "deny rule"
+        "tools/health/access_checks.py:check_unmatchable", "acl list", "deny rule"
     ) as advice:
         assert "cannot match" in advice.follow()
         user.run("acl", "remove", "bob*", "--yes")
     with user.resolving(
-        "health/access_checks.py:check_unmatchable", "quota list", "quota cannot match"
+        "tools/health/access_checks.py:check_unmatchable", "quota list", "quota cannot match"
     ) as advice:
         assert "cannot match" in advice.follow()
         user.run("quota", "remove", "ann*", "producer_byte_rate")

@@ -66,7 +66,10 @@ def test_size_limit_frees_and_deletes_what_it_says(user, tmp_path):
         free_bytes = disk.free_bytes
 
         with user.resolving(
-            "health/disk_remedies.py:_retentions", "topic alter --config", SHORT, changes={"clicks"}
+            "tools/health/disk_remedies.py:_retentions",
+            "topic alter --config",
+            SHORT,
+            changes={"clicks"},
         ) as advice:
             assert "Space used: topic clicks" in advice.problem
             assert "Group late" in advice.remedy
@@ -88,7 +91,7 @@ def test_local_retention_frees_the_disk_and_deletes_no_record(user, tmp_path):
         eventually(lambda: user.finding(SHORT))
 
         with user.resolving(
-            "health/disk_remedies.py:_local_retentions", "topic alter --config", SHORT
+            "tools/health/disk_remedies.py:_local_retentions", "topic alter --config", SHORT
         ) as advice:
             assert "deletes no record" in advice.remedy
             advice.follow()
@@ -104,7 +107,7 @@ def test_replicas_move_to_a_broker_with_space(user, tmp_path):
         fill(cluster, disk, "history")
 
         with user.resolving(
-            "health/disk_remedies.py:_moves", "topic reassign --partition --replicas", SHORT
+            "tools/health/disk_remedies.py:_moves", "topic reassign --partition --replicas", SHORT
         ) as advice:
             advice.follow()
 
@@ -137,7 +140,7 @@ def test_finished_jobs_are_deleted_and_unfinished_ones_stay(user, tmp_path):
         disk.fill(leave_bytes=8 * MIB)
 
         with user.resolving(
-            "health/disk_remedies.py:_jobs", "topic alter --config", SHORT, changes={"mail"}
+            "tools/health/disk_remedies.py:_jobs", "topic alter --config", SHORT, changes={"mail"}
         ) as advice:
             advice.follow("--yes")
 

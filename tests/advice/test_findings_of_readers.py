@@ -28,7 +28,7 @@ def test_long_transaction_is_shown_and_ended(user, address):
         producer.send_and_wait("exports", b"open")
 
         with user.resolving(
-            "health/client_checks.py:_long_open",
+            "tools/health/client_checks.py:_long_open",
             "transaction describe",
             "Transaction export",
             change=begun_minutes_ago,
@@ -46,7 +46,7 @@ def test_transaction_that_blocks_jobs_is_shown_and_ended(user, address):
         send(address, "held")
 
         with user.resolving(
-            "health/client_checks.py:_waiting",
+            "tools/health/client_checks.py:_waiting",
             "transaction describe",
             "Queue held has 1 blocked job",
             held=held,
@@ -62,6 +62,6 @@ def test_queue_without_its_topic_is_created_again(user, address):
         admin.delete_topics(["orphan"])
 
     with user.resolving(
-        "health/client_checks.py:check_queues", "queue create", "The topic of queue orphan"
+        "tools/health/client_checks.py:check_queues", "queue create", "The topic of queue orphan"
     ) as advice:
         advice.follow()

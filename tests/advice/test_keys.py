@@ -53,14 +53,14 @@ def test_several_partitions_are_copied_to_an_index(user, topic):
         "cluster/serving/keys/service.py", "topic copy --key-index", unread, NEW_TOPIC="first"
     )
     user.follow(
-        "config/key_index_rules.py", "topic copy --key-index", unaltered, NEW_TOPIC="second"
+        "common/config/key_index_rules.py", "topic copy --key-index", unaltered, NEW_TOPIC="second"
     )
     assert user.run("key", "get", "first", "a") == user.run("key", "get", "second", "a") == "1\n"
 
 
 def test_copy_has_no_index(user, topic):
     rejected = user.run("topic", "alter", topic(*INDEX), "--delete-config", "key.index", status=1)
-    user.follow("config/key_index_rules.py", "topic copy", rejected, NEW_TOPIC="plain")
+    user.follow("common/config/key_index_rules.py", "topic copy", rejected, NEW_TOPIC="plain")
     assert "has no key index" in user.run("key", "get", "plain", "a", status=1)
 
 
@@ -68,7 +68,10 @@ def test_copy_of_a_table_has_history(user, topic):
     name = topic(*INDEX, *COMPACT)
     rejected = user.run("topic", "alter", name, "--config", "cleanup.policy=delete", status=1)
     user.follow(
-        "config/key_index_rules.py", "topic copy --key-index --config", rejected, NEW_TOPIC="events"
+        "common/config/key_index_rules.py",
+        "topic copy --key-index --config",
+        rejected,
+        NEW_TOPIC="events",
     )
     assert user.run("key", "history", "events", "a").endswith("\t1\n")
 
@@ -96,7 +99,7 @@ def test_larger_copy_of_a_table_is_compacted(user, topic):
 def test_larger_copy_keeps_the_order_of_keys(user, topic):
     warning = user.run("topic", "alter", topic(), "--partitions", 3, status=1)
     copied = user.follow(
-        "client/admin/stakes/partitions.py", "topic copy --partitions", warning, NEW_TOPIC="ordered"
+        "tools/stakes/partitions.py", "topic copy --partitions", warning, NEW_TOPIC="ordered"
     )
     assert "3 partitions" in copied
 

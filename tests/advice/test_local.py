@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 import grpc
 import pytest
 
-from ottla.connect.plugin import PACKAGE
-from ottla.connect.postgres import DEBEZIUM_CLASS
+from ottla.common.security.certificates import Authority
+from ottla.common.security.tls import channel_credentials, client_context
 from ottla.model.errors import InvalidConfigError
-from ottla.security.certificates import Authority
-from ottla.security.tls import channel_credentials, client_context
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port
 from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.tools.connect.plugin import PACKAGE
+from ottla.tools.connect.postgres import DEBEZIUM_CLASS
 from ottla.v1 import lags_pb2, lags_pb2_grpc
 from tests.advice.user import eventually, page, read_until, running
 from tests.cli.test_certs_renew import days_left, write
@@ -30,19 +30,7 @@ def test_unknown_settings_lead_to_the_list(user):
     configured = user.run("broker", "--set", "zzz=1", status=1)
 
     assert "retention.ms" in user.follow("cli/settings.py", "settings", searched)
-    assert "node.id" in user.follow("config/settings.py", "settings", configured)
-
-
-def test_failed_seed_is_repeated(user):
-    unknown = user.run("simulate", "--fault", "zzz", status=1)
-    faults = user.follow("cli/tools/simulate_run.py", "simulate --fault", unknown)
-    assert "early-acknowledgement" in faults
-    with running("simulate", "--seeds", "1-3", "--fault", "early-acknowledgement") as first:
-        failed = read_until(first, "ottla simulate")
-        first.stdout.read()
-
-    with running(*user.copy("cli/tools/simulate_run.py", "simulate --seeds", failed)) as again:
-        assert failed.splitlines()[-2] in again.stdout.read()
+    assert "node.id" in user.follow("common/config/brokers/settings.py", "settings", configured)
 
 
 # --- Starting brokers -----------------------------------------------------------------
@@ -81,7 +69,7 @@ def test_unreachable_advertised_address_is_replaced(user, tmp_path):
     with BrokerProcess(subcommand=("broker",), arguments=wrong, data_directory=tmp_path) as broker:
         user.connect_to(broker.grpc_address)
         with user.resolving(
-            "health/machine_checks.py:_remedy_for", "broker --set", "cannot reach"
+            "tools/health/machine_checks.py:_remedy_for", "broker --set", "cannot reach"
         ) as advice:
             *command, setting = advice.arguments()
             broker.stop()
@@ -96,15 +84,15 @@ def test_unreachable_advertised_address_is_replaced(user, tmp_path):
 def test_new_certificates_start_a_cluster_and_are_renewed(user, tmp_path):
     out = tmp_path / "certificates"
     created = user.run("certs", "create", "--out", out, "--brokers", "1", "--days", "2")
-    up = user.copy("cli/tools/certs_create.py", "up --brokers --certs", created)
+    up = user.copy("cli/certs/create.py", "up --brokers --certs", created)
 
     with BrokerProcess(subcommand=up, kafka_name="SSL") as broker:
         user.connect_to(broker.grpc_address)
-        assert user.follow("cli/tools/certs_create.py", "topic list", created) == ""
+        assert user.follow("cli/certs/create.py", "topic list", created) == ""
         user.set_variable("OTTLA_CERTS", str(out))
 
         with user.resolving(
-            "health/cluster_checks.py:check_certificates",
+            "tools/health/cluster_checks.py:check_certificates",
             "certs renew --out",
             "certificate of broker 0",
         ) as advice:
@@ -153,7 +141,7 @@ def test_certificate_that_a_client_reports_as_expired_is_renewed(user, tmp_path)
         assert not is_accepted()
         logged = eventually(lambda: "handshake_failed" in (text := broker.stderr()) and text)
 
-        user.follow("security/handshake.py", "certs renew --out", logged, DIR=out)
+        user.follow("common/security/handshake.py", "certs renew --out", logged, DIR=out)
 
         eventually(is_accepted)
 
@@ -177,7 +165,10 @@ def test_broker_that_calls_with_a_borrowed_certificate_gets_its_own(user, tmp_pa
             "cluster/rpc/guard.py", "certs create --out --brokers", rejection("client"), **values
         )
         assert command == user.copy(
-            "security/identity.py", "certs create --out --brokers", rejection("broker-0"), **values
+            "common/security/identity.py",
+            "certs create --out --brokers",
+            rejection("broker-0"),
+            **values,
         )
 
         user.run(*command)
@@ -188,7 +179,7 @@ def test_broker_that_calls_with_a_borrowed_certificate_gets_its_own(user, tmp_pa
 def test_expiring_broker_certificate_in_the_status_is_renewed(user, tmp_path):
     write(tmp_path, Authority.create("authority", days=3650, now=expired_days_ago(-3)))
     kept = user.run("certs", "create", "--out", tmp_path, "--brokers", "1", "--client", "client")
-    logged = user.copy("security/expiry.py", "certs renew --out", kept, DIR=tmp_path)
+    logged = user.copy("common/security/expiry.py", "certs renew --out", kept, DIR=tmp_path)
     out = tmp_path / "served"
     write_for_loopback(out, now=expired_days_ago(-3))
     with BrokerProcess(arguments=("--certs", str(out)), kafka_name="SSL") as broker:
@@ -213,10 +204,13 @@ def test_expired_authority_is_renewed(user, tmp_path):
     unconnected = user.run("topic", "list", *files, status=1)
     uncreated = user.run("certs", "create", "--out", tmp_path, status=1)
 
-    command = user.copy("cli/tools/certs_create.py", "certs renew --out", uncreated)
+    command = user.copy("cli/certs/create.py", "certs renew --out", uncreated)
     others = (
         user.copy(
-            "security/certificates.py", "certs renew --out", str(unsigned.value), DIR=tmp_path
+            "common/security/certificates.py",
+            "certs renew --out",
+            str(unsigned.value),
+            DIR=tmp_path,
         ),
         user.copy("client/tls_files.py", "certs renew --out", unconnected, DIR=tmp_path),
     )
@@ -232,9 +226,7 @@ def test_certificates_without_their_authority_are_created_anew(user, tmp_path):
     (tmp_path / "ca-key.pem").unlink()
     rejected = user.run("certs", "renew", "--out", tmp_path, status=1)
 
-    user.follow(
-        "cli/tools/certs_create.py", "certs create --out", rejected, NEW_DIR=tmp_path / "new"
-    )
+    user.follow("cli/certs/create.py", "certs create --out", rejected, NEW_DIR=tmp_path / "new")
 
     assert days_left(tmp_path / "new", "broker-0") == 365
 
@@ -250,7 +242,7 @@ def test_open_broker_gets_certificates_and_then_its_host(user, tmp_path):
         broker.start()
 
     user.follow(
-        "security/certificate_checks.py",
+        "common/security/certificate_checks.py",
         "certs create --out --host --replace",
         str(rejected.value),
         DIR=tmp_path,
@@ -269,7 +261,7 @@ def test_connector_is_listed_resumed_and_removed(user):
         worker.configs["shop"] = {"connector.class": DEBEZIUM_CLASS}
         worker.states["shop"] = "RUNNING"
         unknown = user.run("connect", "describe", "shpo", status=1)
-        assert "shop" in user.follow("connect/worker_client.py", "connect list", unknown)
+        assert "shop" in user.follow("tools/connect/worker_client.py", "connect list", unknown)
 
         user.follow("cli/connect/run.py", "connect resume", user.run("connect", "pause", "shop"))
         assert worker.states["shop"] == "RUNNING"
@@ -294,7 +286,7 @@ def test_missing_broker_and_worker_are_started(user, fake_java):
             empty = page(broker, "/connectors")
             example = {"NAME": "first", "postgres://USER@HOST/DATABASE": DATABASE}
             user.follow(
-                "console/templates/connectors.html",
+                "tools/console/templates/connectors.html",
                 "connect add --from",
                 empty,
                 "--worker",
@@ -303,10 +295,10 @@ def test_missing_broker_and_worker_are_started(user, fake_java):
             )
             old.invalid = f"no class whose name matches {PACKAGE}.Source"
             no_plugin = user.run(*add, url, status=1)
-        command = user.copy("connect/worker_client.py", "connect up", no_worker)
+        command = user.copy("tools/connect/worker_client.py", "connect up", no_worker)
         assert command == user.copy("cli/connect/run.py", "connect up", no_plugin)
         assert command == user.copy(
-            "console/templates/connectors.html", "connect up", page(broker, "/connectors")
+            "tools/console/templates/connectors.html", "connect up", page(broker, "/connectors")
         )
 
         with running(*command, *where) as worker:

@@ -62,7 +62,7 @@ def test_cluster_without_copies_gets_them(user, source):
 def test_selected_topic_without_a_copy_gets_one(user, source):
     refusal = user.run("mirror", "promote", "--all", *source, status=1)
 
-    with mirroring(user, *user.copy("mirror/survey.py", "mirror run", refusal), *source):
+    with mirroring(user, *user.copy("tools/mirror/survey.py", "mirror run", refusal), *source):
         assert promoted_records(user) == ["first", "second", "third"]
 
 
@@ -71,8 +71,8 @@ def test_topic_of_the_same_name_makes_way_for_the_copy(user, new, source):
     with running("mirror", "run", *source) as mirror:
         warning = read_until(mirror, "tells which")
 
-    blocker = user.follow("mirror/status.py", "mirror status", warning, *source, status=1)
-    user.follow("mirror/namesakes.py", "topic delete", blocker, "--yes")
+    blocker = user.follow("tools/mirror/status.py", "mirror status", warning, *source, status=1)
+    user.follow("tools/mirror/namesakes.py", "topic delete", blocker, "--yes")
 
     with mirroring(user, "mirror", "run", *source):
         assert promoted_records(user) == ["first", "second", "third"]
@@ -85,7 +85,7 @@ def test_group_that_tried_the_copy_gets_the_offset_of_the_source(user, old, new,
         admin.alter_group_offsets("billing team", {WEB: 1})
     refusal = user.run("mirror", "promote", "--all", status=1)
 
-    user.follow("mirror/group_status.py", "group delete-offsets --topic", refusal, "--yes")
+    user.follow("tools/mirror/group_status.py", "group delete-offsets --topic", refusal, "--yes")
 
     user.run("mirror", "promote", "--all")
     assert new.group_offsets("billing team")[WEB].offset == 1
@@ -99,7 +99,9 @@ def test_finished_queue_does_not_run_its_jobs_again(user, old, new, source):
         refusal = user.run("mirror", "promote", "--all", status=1)
 
         user.run("queue", "create", "web")
-        user.follow("mirror/leftovers.py", "queue reset --topic --to-latest", refusal, "--yes")
+        user.follow(
+            "tools/mirror/leftovers.py", "queue reset --topic --to-latest", refusal, "--yes"
+        )
 
         user.run("mirror", "promote", "--all")
     assert new.describe_queue("web").waiting == 0

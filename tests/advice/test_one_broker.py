@@ -9,9 +9,9 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 
 from ottla.client.blocking import Admin, Consumer
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.advice.user import eventually, page
 from tests.commands import OTTLA
 from tests.integration.kafka_frames import KafkaConnection
@@ -46,14 +46,17 @@ def test_empty_console_is_filled_by_its_suggestions(user):
     with new_broker() as broker:
         user.connect_to(broker.grpc_address)
         overview = eventually(lambda: "checks of" in (text := page(broker, "/")) and text)
-        user.follow("console/templates/overview.html", "doctor", overview, status=None)
+        user.follow("tools/console/templates/overview.html", "doctor", overview, status=None)
         user.follow(
-            "console/templates/topics.html", "topic create", page(broker, "/topics"), NAME="web"
+            "tools/console/templates/topics.html",
+            "topic create",
+            page(broker, "/topics"),
+            NAME="web",
         )
         records = page(broker, "/topics/web/records")
         for produce in (
-            user.copy("console/templates/overview.html", "produce", overview),
-            user.copy("console/templates/records.html", "produce", records),
+            user.copy("tools/console/templates/overview.html", "produce", overview),
+            user.copy("tools/console/templates/records.html", "produce", records),
         ):
             subprocess.run([*OTTLA, *produce], input=b"hello\n", check=True, timeout=60)
         assert "hello" in page(broker, "/topics/web/records")
@@ -61,7 +64,7 @@ def test_empty_console_is_filled_by_its_suggestions(user):
         once = ("--from-beginning", "--max", "1")
         groups, readers = page(broker, "/groups"), page(broker, "/topics/web/groups")
         user.follow(
-            "console/templates/groups.html",
+            "tools/console/templates/groups.html",
             "consume --group",
             groups,
             *once,
@@ -69,19 +72,30 @@ def test_empty_console_is_filled_by_its_suggestions(user):
             NAME="a",
         )
         user.follow(
-            "console/templates/topic_groups.html", "consume --group", readers, *once, NAME="readers"
+            "tools/console/templates/topic_groups.html",
+            "consume --group",
+            readers,
+            *once,
+            NAME="readers",
         )
         assert "readers" in page(broker, "/topics/web/groups")
 
         user.set_variable("OTTLA_NEW_PASSWORD", "secret")
         access = page(broker, "/access")
-        user.follow("console/templates/access.html", "user add", access, NAME="carol")
+        user.follow("tools/console/templates/access.html", "user add", access, NAME="carol")
         user.follow(
-            "console/templates/access.html", "acl add --topic", access, USER="carol", NAME="web"
+            "tools/console/templates/access.html",
+            "acl add --topic",
+            access,
+            USER="carol",
+            NAME="web",
         )
         user.run("acl", "test", "carol", "read", "--topic", "web")
         user.follow(
-            "console/templates/quotas.html", "quota set", page(broker, "/quotas"), USER="carol"
+            "tools/console/templates/quotas.html",
+            "quota set",
+            page(broker, "/quotas"),
+            USER="carol",
         )
         assert "carol" in page(broker, "/quotas")
 
@@ -207,7 +221,7 @@ def test_user_that_a_plaintext_console_rejects_is_added(user, address, shared):
         shown = html.unescape(response.read().decode())
     user.set_variable("OTTLA_NEW_PASSWORD", "secret")
 
-    user.follow("console/access.py", "user add", shown)
+    user.follow("tools/console/access.py", "user add", shown)
 
     assert "eve lee" in user.run("user", "list")
 

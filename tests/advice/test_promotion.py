@@ -26,7 +26,7 @@ def test_rejected_producer_is_accepted_after_the_recommended_promotion(user):
         with Producer(new.grpc_address) as producer, pytest.raises(PolicyViolationError) as caught:
             producer.send_and_wait("web", b"early")
 
-        user.follow("config/mirroring.py", "mirror promote", str(caught.value))
+        user.follow("common/config/mirroring.py", "mirror promote", str(caught.value))
 
         with Producer(new.grpc_address) as producer:
             producer.send_and_wait("web", b"accepted")

@@ -21,6 +21,6 @@ def test_advice_lifts_the_protection(user, ottla_broker):
     assert "cannot be emptied" in user.run("topic", "empty", name, "--yes", status=1)
     rejection = user.run("topic", "delete", name, status=1)
 
-    user.follow("config/protection.py", "topic alter --config", rejection)
+    user.follow("common/config/protection.py", "topic alter --config", rejection)
 
     user.run("topic", "delete", name, "--yes")

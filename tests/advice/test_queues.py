@@ -196,7 +196,9 @@ def test_empty_console_page_is_filled_by_its_suggestion(user, ottla_broker):
     user.connect_to(ottla_broker.grpc)
     browser = Browser(ottla_broker.http)
 
-    user.follow("console/templates/queues.html", "queue create", page(ottla_broker), NAME="jobs")
+    user.follow(
+        "tools/console/templates/queues.html", "queue create", page(ottla_broker), NAME="jobs"
+    )
 
     assert "jobs idle" in browser.get("/queues").text
 

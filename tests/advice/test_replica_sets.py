@@ -30,7 +30,7 @@ def test_scattered_replicas_are_regrouped(user, tmp_path):
                 producer.send("web", b"x", partition=number)
 
         with user.resolving(
-            "health/load_checks.py:check_replica_sets",
+            "tools/health/load_checks.py:check_replica_sets",
             "cluster rebalance",
             "replicates to 4 others",
         ) as advice:

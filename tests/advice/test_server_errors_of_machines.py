@@ -22,9 +22,9 @@ from ottla.cli.deployment.plan import Plan
 from ottla.cli.deployment.running import restart_server, server_health
 from ottla.cli.deployment.start_checks import check_can_start
 from ottla.cli.deployment.trial import TRIAL_VARIABLE
+from ottla.common.security.expiry import DAY_MS
+from ottla.common.security.identity import INSTALLER
 from ottla.model.replacing import replace
-from ottla.security.expiry import DAY_MS
-from ottla.security.identity import INSTALLER
 from tests.advice.server_errors import PrintedError
 from tests.advice.user import eventually
 from tests.cli.deployment.servers import LocalServer, plan_directory

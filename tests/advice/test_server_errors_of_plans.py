@@ -5,8 +5,8 @@ import shutil
 import pytest
 
 from ottla.cli.deployment.lineage import to_record
+from ottla.common.security.expiry import DAY_MS
 from ottla.model.replacing import replace
-from ottla.security.expiry import DAY_MS
 from tests.advice.holdings import with_admin
 from tests.advice.server_errors import lose
 from tests.advice.user import eventually

@@ -173,7 +173,9 @@ def test_doctor_says_how_to_renew_certificates_without_a_restart(user, servers):
     found(user, [a], "--days", 2)
 
     with user.resolving(
-        "health/cluster_checks.py:check_certificates", "server plan", "certificate of broker 100"
+        "tools/health/cluster_checks.py:check_certificates",
+        "server plan",
+        "certificate of broker 100",
     ) as advice:
         a.install(*user.copy("cli/deployment/workstation.py", "server install", advice.follow()))
 

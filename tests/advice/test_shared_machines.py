@@ -27,7 +27,7 @@ def test_rebalance_separates_replicas_on_one_machine(user):
         user.run("topic", "reassign", "web", "--partition", 0, "--replicas", "0,1")
 
         with user.resolving(
-            "health/load_checks.py:check_shared_machines",
+            "tools/health/load_checks.py:check_shared_machines",
             "cluster rebalance",
             "several replicas on one machine",
             change=on_two_machines,
@@ -44,7 +44,10 @@ def test_dead_server_is_shown_and_started(user):
             broker.stop()
 
         with user.resolving(
-            "health/cluster_checks.py:_dead_server", "cluster status", "(brokers 3, 4)", held=held
+            "tools/health/cluster_checks.py:_dead_server",
+            "cluster status",
+            "(brokers 3, 4)",
+            held=held,
         ) as advice:
             assert "server\t127.0.0.1\td\t3,4\t3,4" in advice.follow()
             cluster.start()

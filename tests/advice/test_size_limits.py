@@ -56,7 +56,7 @@ def test_advice_for_a_full_topic_ends_the_finding_and_deletes_nothing(user, brok
         producer.send_and_wait(full, b"rejected")
 
     with user.resolving(
-        "health/size_limit_checks.py:_finding",
+        "tools/health/size_limit_checks.py:_finding",
         "topic alter --max-size",
         "is full, and rejects producers",
     ) as advice:

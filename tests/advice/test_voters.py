@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from ottla.security.broker_secret import create_secret_file
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import BrokerProcess, free_port
 from tests.advice.user import eventually
 

@@ -11,9 +11,9 @@ from functools import partial
 from urllib.request import ProxyHandler, build_opener
 
 from ottla.cli.main import run
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
 from ottla.model.errors import OttlaError
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
 from tests.advice.holdings import JOBS, LEDGER, READERS, add_bystanders, holdings, with_admin
 from tests.advice.sources import all_advice, commands_in, shape
 from tests.commands import OTTLA

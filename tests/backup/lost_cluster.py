@@ -3,23 +3,23 @@
 import asyncio
 from typing import NamedTuple
 
-from ottla.backup.archive_selection import ArchiveSelection
-from ottla.backup.archive_source import ArchiveSource
-from ottla.backup.restore_cluster import restore_cluster
-from ottla.backup.store import BackupStore
 from ottla.client import Admin
 from ottla.cluster.replicas.archive.archiver import ArchiveSizes
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
-from ottla.simulation.machines.uploads import SimulatedUploads
-from ottla.simulation.workloads.backups import AtOnce
 from ottla.storage.chunks.description import decode_description
+from ottla.tools.backup.archive_selection import ArchiveSelection
+from ottla.tools.backup.archive_source import ArchiveSource
+from ottla.tools.backup.restore_cluster import restore_cluster
+from ottla.tools.backup.store import BackupStore
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
+from simulation.machines.uploads import SimulatedUploads
+from simulation.workloads.backups import AtOnce
 from tests.backup.world import DATA, ONE_BROKER, SETTINGS, Cluster, World, eventually, unreported
 from tests.registry.served import BrokerWithoutProcesses, avro
 

@@ -3,10 +3,9 @@
 from types import SimpleNamespace
 from uuid import UUID
 
-from ottla.backup.capture import create_backup
-from ottla.backup.selection import Selection
-from ottla.backup.store import BackupStore
-from ottla.config.topic_settings import effective_value
+from ottla.common.config.topic_settings import effective_value
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.snapshot import encode_snapshot
 from ottla.controller.state import MetadataState
@@ -22,12 +21,13 @@ from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import ARCHIVE, LATEST_LEVEL, METADATA_FEATURE
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.simulation.loop import now_ms
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import batches_in
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.selection import Selection
+from ottla.tools.backup.store import BackupStore
 from ottla.v1 import backups_pb2, erasures_pb2, log_pb2
+from simulation.loop import now_ms
+from simulation.machines.store import SimulatedStore
 from tests.backup.test_batches import data, placed
 from tests.cluster.world import ME, OTHER, broker, partition
 from tests.virtual_time import Threads

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.backup.ages import CLOCK_TOLERANCE_MS, DAY_MS, HOUR_MS, kept_backups
+from ottla.tools.backup.ages import CLOCK_TOLERANCE_MS, DAY_MS, HOUR_MS, kept_backups
 
 TODAY, YEAR = 20_000, 365
 

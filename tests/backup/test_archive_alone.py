@@ -5,14 +5,8 @@ import re
 
 import pytest
 
-from ottla.backup.calls import Calls
-from ottla.backup.errors import DamagedBackupError
-from ottla.backup.restore_archive import ArchiveWriter
-from ottla.backup.restore_topic import restore_topic
-from ottla.health.checks import examine
 from ottla.model.administration import ConfigResource
 from ottla.model.replacing import replace
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.description import (
     decode_description,
     json_line,
@@ -20,6 +14,12 @@ from ottla.storage.chunks.description import (
     with_checksum,
 )
 from ottla.storage.uuid_text import uuid_to_text
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import DamagedBackupError
+from ottla.tools.backup.restore_archive import ArchiveWriter
+from ottla.tools.backup.restore_topic import restore_topic
+from ottla.tools.health.checks import examine
+from simulation.machines.store import SimulatedStore
 from tests.advice.conftest import user  # noqa: F401
 from tests.backup.lost_cluster import (
     ARCHIVED,

@@ -2,11 +2,11 @@
 
 import pytest
 
-from ottla.backup.archive_pieces import pieces_in
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.archive_repair import ArchiveFault
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.storage.chunks.batches import batches_in
+from ottla.tools.backup.archive_pieces import pieces_in
 from tests.backup.scripted import Scripted
 from tests.batches import batch
 from tests.virtual_time import in_virtual_time

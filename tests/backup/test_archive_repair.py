@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import asdict
 
-from ottla.backup.archive_repair import RESTARTS_MAX, PartitionRepair, ranges_of
-from ottla.backup.leaders import Leaders
-from ottla.grpc_common.archives import check_in, offsets_in, piece_message
+from ottla.common.grpc.archives import check_in, offsets_in, piece_message
+from ottla.common.runtime.objects import StoreUnavailableError
 from ottla.model.archive_repair import GIVEN_UP, ArchiveCheck, ArchiveFault, Piece
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.replacing import replace
-from ottla.runtime.objects import StoreUnavailableError
+from ottla.tools.backup.archive_repair import RESTARTS_MAX, PartitionRepair, ranges_of
+from ottla.tools.backup.leaders import Leaders
 from ottla.v1.archives_pb2 import CheckArchiveResponse, ReadReplicaResponse
 from tests.backup.scripted import WEB, Scripted
 from tests.cluster.world import ME

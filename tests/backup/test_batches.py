@@ -2,7 +2,15 @@
 
 import pytest
 
-from ottla.backup.batches import (
+from ottla.common.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch, read_marker
+from ottla.model.replacing import replace
+from ottla.storage.chunks.batches import commit_time_ms, contiguous
+from ottla.storage.chunks.chunk import Chunk, StoredFile
+from ottla.tools.backup.batches import (
     committed,
     find_cut,
     has_stranded_records,
@@ -11,15 +19,7 @@ from ottla.backup.batches import (
     up_to,
     without_repeats,
 )
-from ottla.backup.manifest import PartitionBackup
-from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.record.transaction_markers import MarkerRecord, marker_batch, read_marker
-from ottla.storage.chunks.batches import commit_time_ms, contiguous
-from ottla.storage.chunks.chunk import Chunk, StoredFile
+from ottla.tools.backup.manifest import PartitionBackup
 
 BACKUP_MS = 1_000
 

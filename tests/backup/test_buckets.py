@@ -13,20 +13,20 @@ from uuid import UUID
 
 import pytest
 
-from ottla.backup.ages import DAY_MS, HOUR_MS, kept_backups
-from ottla.backup.attempt import Attempt
-from ottla.backup.calls import RetriedCalls
-from ottla.backup.errors import BackupError, WrongLocationError
-from ottla.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
-from ottla.backup.maintenance import Pruner, verify
-from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
-from ottla.backup.store import BackupStore
-from ottla.record.checksum import crc32c
-from ottla.runtime.threaded_store import DaemonThreads
-from ottla.simulation.machines.disk import SimulatedCrash
-from ottla.simulation.machines.store import SimulatedStore, StoreFaults
-from ottla.simulation.workloads.backups import AtOnce
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.threaded_store import DaemonThreads
 from ottla.storage.chunks.chunk import Chunk
+from ottla.tools.backup.ages import DAY_MS, HOUR_MS, kept_backups
+from ottla.tools.backup.attempt import Attempt
+from ottla.tools.backup.calls import RetriedCalls
+from ottla.tools.backup.errors import BackupError, WrongLocationError
+from ottla.tools.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
+from ottla.tools.backup.maintenance import Pruner, verify
+from ottla.tools.backup.manifest import Manifest, PartitionBackup, TopicBackup
+from ottla.tools.backup.store import BackupStore
+from simulation.machines.disk import SimulatedCrash
+from simulation.machines.store import SimulatedStore, StoreFaults
+from simulation.workloads.backups import AtOnce
 from tests.backup.world import unreported
 
 CHUNK = {"records": 1, "max_timestamp_ms": 0, "has_transactions": False, "first_commit_ms": None}

@@ -2,9 +2,8 @@
 
 import pytest
 
-from ottla.backup.cut import HOLD_MS
-from ottla.backup.errors import BackupError
-from ottla.backup.leaders import Leaders
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.rewriting import gap
 from ottla.model.archive import Archive
 from ottla.model.errors import (
     LeaderNotAvailableError,
@@ -14,10 +13,11 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS, SCHEDULED_RECORDS, TRANSACTION_STATE
-from ottla.record.batch import RecordBatch
-from ottla.record.rewriting import gap
-from ottla.simulation.loop import now_ms
+from ottla.tools.backup.cut import HOLD_MS
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.leaders import Leaders
 from ottla.v1.log_pb2 import ListOffsetsResponse
+from simulation.loop import now_ms
 from tests.backup.scripted import BACKOFF_MS, TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_batches import data, marker, placed
 from tests.cluster.world import ME, OTHER

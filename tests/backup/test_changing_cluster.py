@@ -5,13 +5,13 @@ from random import Random
 
 import pytest
 
-from ottla.backup.capture import EXACT_ROUNDS, ROUNDS_MAX, create_backup
-from ottla.backup.cut import HOLD_MS, LAG_POLL_MS
-from ottla.backup.errors import BackupError
-from ottla.backup.maintenance import Verification
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from ottla.simulation.loop import now_ms
+from ottla.tools.backup.capture import EXACT_ROUNDS, ROUNDS_MAX, create_backup
+from ottla.tools.backup.cut import HOLD_MS, LAG_POLL_MS
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.maintenance import Verification
+from simulation.loop import now_ms
 from tests.backup.scripted import BACKOFF_MS, WEB, Scripted
 from tests.backup.test_capture import compact, with_records
 from tests.virtual_time import in_virtual_time

@@ -7,14 +7,14 @@ from contextlib import suppress
 
 import pytest
 
-from ottla.backup.errors import BackupError
-from ottla.backup.interim import Placement
-from ottla.backup.restore_deleted import restore_deleted
-from ottla.backup.restore_groups import offsets_in
-from ottla.backup.restore_topic import complete, restore_topic
 from ottla.client import ConfigChange, ConfigResource, Consumer, TopicPartition
 from ottla.client.admin.queue_creation import own_configs
 from ottla.client.partitioners import partition_for_key
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.interim import Placement
+from ottla.tools.backup.restore_deleted import restore_deleted
+from ottla.tools.backup.restore_groups import offsets_in
+from ottla.tools.backup.restore_topic import complete, restore_topic
 from tests.backup.world import eventually, unreported
 
 WEB_0 = TopicPartition("web", 0)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from ottla.backup.archive_metadata import source_metadata
 from ottla.cluster.replicas.archive.describing import described_cluster
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.registry import EMPTY_REGISTRY
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.description import decode_description, json_line, with_checksum
+from ottla.tools.backup.archive_metadata import source_metadata
+from simulation.machines.store import SimulatedStore
 from tests.backup.lost_cluster import ARCHIVED, described, start_archiving, until, until_described
 
 WEB = TopicPartition("web", 0)

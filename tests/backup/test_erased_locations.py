@@ -6,13 +6,13 @@ import shutil
 
 import pytest
 
-from ottla.backup.erased_copies import Locations
-from ottla.backup.erasures import current_image, erasure_count
-from ottla.backup.location import Location, follow_erasures, path_in
-from ottla.backup.store import open_backups
 from ottla.cli.main import run
 from ottla.client.admin.backup_reports import BackupReport
 from ottla.model.erasure_requests import HolderKind
+from ottla.tools.backup.erased_copies import Locations
+from ottla.tools.backup.erasures import current_image, erasure_count
+from ottla.tools.backup.location import Location, follow_erasures, path_in
+from ottla.tools.backup.store import open_backups
 from tests.backup.test_erasures import KEPT, fill, records
 from tests.backup.test_format import SAMPLE
 from tests.backup.world import eventually

@@ -4,9 +4,9 @@ import sys
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch
 from ottla.model.erasure_requests import Holder, HolderKind
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import batches_in
 from tests.backup.scripted import Scripted
 from tests.erasure_values import erasure_of, keyed

@@ -4,13 +4,13 @@ from uuid import UUID
 
 import pytest
 
-from ottla.backup.erasure_scope import ErasureScope, Known
-from ottla.backup.manifest import Manifest, PartitionBackup, TopicBackup
-from ottla.config.lineage import Lineage, Source
-from ottla.erasing.digests import digests_of
+from ottla.common.config.lineage import Lineage, Source
+from ottla.common.erasing.digests import digests_of
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.replacing import replace
 from ottla.storage.chunks.chunk import StoredFile
+from ottla.tools.backup.erasure_scope import ErasureScope, Known
+from ottla.tools.backup.manifest import Manifest, PartitionBackup, TopicBackup
 
 OLD, NEW, LETTERS = (UUID(int=number) for number in range(1, 4))
 COMPLETE, UNKNOWN = Lineage({}), Lineage({}, is_complete=False)

@@ -5,20 +5,20 @@ import shutil
 
 import pytest
 
-from ottla.backup.erased_copies import held_in
-from ottla.backup.erasures import current_image, put_erasures
-from ottla.backup.errors import BackupError, DamagedBackupError
-from ottla.backup.location import Location
-from ottla.backup.maintenance import prune
-from ottla.backup.metadata import decode_metadata
-from ottla.backup.restore_erasures import Decisions
-from ottla.backup.store import open_backups
 from ottla.cli.main import run
 from ottla.client import Producer
 from ottla.model.erasure_requests import OffsetRange
 from ottla.model.errors import PolicyViolationError
 from ottla.model.metadata_levels import ERASURES, SELECTIONS
-from ottla.simulation.machines.store import SimulatedStore
+from ottla.tools.backup.erased_copies import held_in
+from ottla.tools.backup.erasures import current_image, put_erasures
+from ottla.tools.backup.errors import BackupError, DamagedBackupError
+from ottla.tools.backup.location import Location
+from ottla.tools.backup.maintenance import prune
+from ottla.tools.backup.metadata import decode_metadata
+from ottla.tools.backup.restore_erasures import Decisions
+from ottla.tools.backup.store import open_backups
+from simulation.machines.store import SimulatedStore
 from tests.backup import lost_cluster
 from tests.backup.test_format import SAMPLE, SETTINGS
 from tests.backup.world import eventually, unreported

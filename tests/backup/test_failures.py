@@ -10,11 +10,11 @@ from contextlib import suppress
 
 import pytest
 
-from ottla.backup.errors import BackupError, DamagedBackupError
-from ottla.backup.maintenance import Pruner, prune, verify
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.claim import DataDirectoryError
 from ottla.storage.directory.restore_mark import RESTORE_MARK
+from ottla.tools.backup.errors import BackupError, DamagedBackupError
+from ottla.tools.backup.maintenance import Pruner, prune, verify
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.backup.world import BACKUPS, DATA, now_ms, store_on, unreported
 
 pytestmark = pytest.mark.slow

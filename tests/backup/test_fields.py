@@ -2,11 +2,11 @@
 
 import pytest
 
-from ottla.grpc_api.backups import RestoreRequest
-from ottla.grpc_common.fields import take_field
+from ottla.broker.grpc.backups import RestoreRequest
+from ottla.common.grpc.fields import take_field
+from ottla.common.wire.malformed import MalformedError
 from ottla.v1.backups_pb2 import RestoreBatchesRequest
 from ottla.v1.log_pb2 import PartitionFetched
-from ottla.wire.malformed import MalformedError
 
 
 @pytest.mark.parametrize("batches", [b"", b"\x3a" * 300])

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from ottla.backup.maintenance import verify
-from ottla.backup.store import open_backups
 from ottla.client import Admin
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
+from ottla.tools.backup.maintenance import verify
+from ottla.tools.backup.store import open_backups
 from tests.backup.world import eventually, unreported
 
 SAMPLE = open_backups(Path(__file__).with_name("format_1"), read_only=True)

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from ottla.backup.cut import LONG_HOLD_MS
 from ottla.client.admin.session import session_of
 from ottla.model.errors import InvalidRequestError
+from ottla.tools.backup.cut import LONG_HOLD_MS
 from ottla.v1.backups_pb2 import SettleTransactionsRequest
 
 pytestmark = pytest.mark.slow

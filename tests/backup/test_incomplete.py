@@ -5,18 +5,18 @@ from random import Random
 
 import pytest
 
-from ottla.backup.capture import create_backup
-from ottla.backup.errors import DamagedBackupError
-from ottla.backup.maintenance import Pruner, verify
-from ottla.backup.manifest import PartitionBackup, encode_manifest
-from ottla.backup.restore_topic import restore_topic
-from ottla.backup.store import manifest_name
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
-from ottla.record.records import iterate_records
-from ottla.simulation.loop import now_ms
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.errors import DamagedBackupError
+from ottla.tools.backup.maintenance import Pruner, verify
+from ottla.tools.backup.manifest import PartitionBackup, encode_manifest
+from ottla.tools.backup.restore_topic import restore_topic
+from ottla.tools.backup.store import manifest_name
+from simulation.loop import now_ms
 from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_batches import data, marker
 from tests.backup.test_capture import archive, compact, with_records

@@ -5,12 +5,12 @@ import os
 
 import pytest
 
-from ottla.backup.leaders import Leaders
-from ottla.backup.maintenance import prune
-from ottla.backup.selection import Selection
 from ottla.client import ConfigChange, ConfigResource
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import TopicPartition
-from ottla.runtime.posix import PosixFileSystem
+from ottla.tools.backup.leaders import Leaders
+from ottla.tools.backup.maintenance import prune
+from ottla.tools.backup.selection import Selection
 from tests.backup.world import BACKUPS, eventually, now_ms, unreported
 
 pytestmark = pytest.mark.slow

@@ -9,24 +9,24 @@ from random import Random
 
 import pytest
 
-from ottla.backup.ages import HOUR_MS, kept_backups
-from ottla.backup.attempt import Attempt
-from ottla.backup.chunks import PUT_THREADS, PUTS_AT_ONCE, BackupFiles
-from ottla.backup.errors import (
+from ottla.common.runtime.directory_store import DirectoryStore
+from ottla.common.runtime.objects import StoreUnavailableError
+from ottla.storage.chunks.writer import NewFile
+from ottla.tools.backup.ages import HOUR_MS, kept_backups
+from ottla.tools.backup.attempt import Attempt
+from ottla.tools.backup.chunks import PUT_THREADS, PUTS_AT_ONCE, BackupFiles
+from ottla.tools.backup.errors import (
     BackupError,
     DamagedBackupError,
     MissingBackupError,
     WrongLocationError,
 )
-from ottla.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
-from ottla.backup.maintenance import Pruner, verify
-from ottla.backup.repeating import Repetition
-from ottla.backup.store import FORMAT, FORMAT_FILE, BackupStore, open_backups
-from ottla.runtime.directory_store import DirectoryStore
-from ottla.runtime.objects import StoreUnavailableError
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import StoreFaults
-from ottla.storage.chunks.writer import NewFile
+from ottla.tools.backup.lease import EXPIRY_MS, RENEWAL_MS, Holder
+from ottla.tools.backup.maintenance import Pruner, verify
+from ottla.tools.backup.repeating import Repetition
+from ottla.tools.backup.store import FORMAT, FORMAT_FILE, BackupStore, open_backups
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import StoreFaults
 from tests.backup.test_buckets import Bucket, written
 from tests.backup.test_repeating import Repeated
 from tests.virtual_time import Threads

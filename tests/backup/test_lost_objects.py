@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from ottla.backup.errors import BackupError, DamagedBackupError, WrongLocationError
-from ottla.backup.lease import EXPIRY_MS
-from ottla.backup.maintenance import Pruner, Verification, verify
-from ottla.backup.store import FORMAT, FORMAT_FILE, BackupStore
-from ottla.runtime.directory_store import DirectoryStore
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
+from ottla.common.runtime.directory_store import DirectoryStore
 from ottla.storage.chunks.batches import batches_in
+from ottla.tools.backup.errors import BackupError, DamagedBackupError, WrongLocationError
+from ottla.tools.backup.lease import EXPIRY_MS
+from ottla.tools.backup.maintenance import Pruner, Verification, verify
+from ottla.tools.backup.store import FORMAT, FORMAT_FILE, BackupStore
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
 from tests.backup.scripted import Scripted
 from tests.backup.test_batches import data
 from tests.backup.test_incomplete import restored

@@ -2,10 +2,10 @@
 
 import pytest
 
-from ottla.backup.cut import Cutter
-from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from ottla.model.errors import PolicyViolationError, RequestTimedOutError, StorageError
 from ottla.model.ids import TopicPartition
+from ottla.tools.backup.cut import Cutter
+from ottla.tools.backup.leaders import PARTITIONS_AT_ONCE, Leaders
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_capture import with_records
 from tests.cluster.world import OTHER

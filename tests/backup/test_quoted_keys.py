@@ -5,9 +5,9 @@ from uuid import UUID
 import msgspec
 import pytest
 
-from ottla.backup.archive_selection import with_key_marks
 from ottla.client import Keys, Producer
 from ottla.storage.chunks.description import DescribedTopic, Description
+from ottla.tools.backup.archive_selection import with_key_marks
 from tests.backup.test_format import SAMPLE
 
 ID = UUID(int=7)

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from ottla.backup.leaders import Leaders
-from ottla.backup.reading import ARCHIVE_WAIT_MS, LogReader, Patience, UnreadableError
 from ottla.model.errors import OffsetNotAvailableError, RequestTimedOutError
-from ottla.simulation.loop import now_ms
+from ottla.tools.backup.leaders import Leaders
+from ottla.tools.backup.reading import ARCHIVE_WAIT_MS, LogReader, Patience, UnreadableError
+from simulation.loop import now_ms
 from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.virtual_time import in_virtual_time
 

@@ -8,15 +8,15 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from ottla.backup.errors import BackupError, WrongLocationError
-from ottla.backup.lease import Holder, Lease
-from ottla.backup.maintenance import Pruner
-from ottla.backup.repeating import Repetition
-from ottla.backup.store import BackupStore
 from ottla.model.replacing import replace
-from ottla.simulation.loop import now_ms, run_in_virtual_time
-from ottla.simulation.workloads.backups import AtOnce
 from ottla.testing.broker_process import BrokerProcess, free_port
+from ottla.tools.backup.errors import BackupError, WrongLocationError
+from ottla.tools.backup.lease import Holder, Lease
+from ottla.tools.backup.maintenance import Pruner
+from ottla.tools.backup.repeating import Repetition
+from ottla.tools.backup.store import BackupStore
+from simulation.loop import now_ms, run_in_virtual_time
+from simulation.workloads.backups import AtOnce
 from tests.advice.conftest import user  # noqa: F401
 from tests.advice.user import eventually, read_until, running
 from tests.backup.scripted import WEB

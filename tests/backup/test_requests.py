@@ -5,23 +5,23 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.backup.capture import create_backup
-from ottla.backup.errors import BackupError
-from ottla.backup.leaders import COUNT_REQUESTS_MAX, Leaders
-from ottla.backup.manifest import PartitionBackup
-from ottla.backup.restore_topic import send_in_order
-from ottla.backup.store import BackupStore
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OffsetOutOfRangeError,
     PolicyViolationError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import RecordBatch
-from ottla.record.rewriting import gap
-from ottla.simulation.loop import let_pass, now_ms
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.leaders import COUNT_REQUESTS_MAX, Leaders
+from ottla.tools.backup.manifest import PartitionBackup
+from ottla.tools.backup.restore_topic import send_in_order
+from ottla.tools.backup.store import BackupStore
 from ottla.v1.backups_pb2 import SettleTransactionsRequest
 from ottla.v1.log_pb2 import ListOffsetsResponse
+from simulation.loop import let_pass, now_ms
 from tests.backup.scripted import TIMEOUT_MS, WEB, Scripted
 from tests.backup.test_capture import compact, raising, with_records
 from tests.cluster.world import ME, OTHER

@@ -4,18 +4,18 @@ import asyncio
 
 import pytest
 
-from ottla.backup.calls import Calls
-from ottla.backup.errors import BackupError
-from ottla.backup.metadata import Layout
-from ottla.backup.restore_archive import ArchiveWriter
-from ottla.backup.restore_cluster import restore_cluster
-from ottla.backup.store import BackupStore
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.controller.raft.engine import SNAPSHOT_DIRECTORY
 from ottla.model.ids import TopicPartition
-from ottla.runtime.stores import open_blocking_store
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.metadata import Layout
+from ottla.tools.backup.restore_archive import ArchiveWriter
+from ottla.tools.backup.restore_cluster import restore_cluster
+from ottla.tools.backup.store import BackupStore
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
 from tests.backup.lost_cluster import committed_records
 from tests.backup.world import DATA, ONE_BROKER, eventually, now_ms, threads, unreported
 

@@ -4,17 +4,17 @@ from pathlib import Path
 
 import pytest
 
-from ottla.backup.calls import Calls
-from ottla.backup.errors import DamagedBackupError
-from ottla.backup.manifest import encode_manifest
-from ottla.backup.restore_archive import ArchiveWriter
-from ottla.backup.restore_cluster import restore_cluster
-from ottla.backup.store import BackupStore
 from ottla.cluster.replicas.archive.cutting import PUTS_AT_ONCE
+from ottla.common.record.batch import with_header
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import DamagedBackupError
+from ottla.tools.backup.manifest import encode_manifest
+from ottla.tools.backup.restore_archive import ArchiveWriter
+from ottla.tools.backup.restore_cluster import restore_cluster
+from ottla.tools.backup.store import BackupStore
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker
 from tests.backup.test_capture import with_records

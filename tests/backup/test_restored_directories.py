@@ -7,21 +7,21 @@ from pathlib import Path
 
 import pytest
 
-from ottla.backup.batches import RUN_BYTES_MAX
-from ottla.backup.calls import Calls
-from ottla.backup.errors import BackupError
-from ottla.backup.metadata import Layout, decode_metadata
-from ottla.backup.restore_archive import ArchiveWriter
-from ottla.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
-from ottla.backup.store import BackupStore
+from ottla.common.record.batch import RecordBatch
 from ottla.controller.raft.engine import JOURNAL_FILE, SNAPSHOT_DIRECTORY
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId
-from ottla.record.batch import RecordBatch
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, read_voters
 from ottla.storage.directory.restore_mark import RESTORE_MARK
+from ottla.tools.backup.batches import RUN_BYTES_MAX
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.metadata import Layout, decode_metadata
+from ottla.tools.backup.restore_archive import ArchiveWriter
+from ottla.tools.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
+from ottla.tools.backup.store import BackupStore
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
 from tests.backup.scripted import WEB
 from tests.backup.test_capture import with_records
 from tests.backup.test_restoring import DATA, backups_at, layout, restore_onto, segments_of

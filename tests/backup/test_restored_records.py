@@ -4,22 +4,22 @@ from collections import Counter
 
 import pytest
 
-from ottla.backup.batches import Cut, outcomes_of, runs, up_to
-from ottla.backup.calls import Calls
-from ottla.backup.errors import BackupError
-from ottla.backup.metadata import SCHEMA_IDS_SKIPPED, restored_metadata
-from ottla.backup.restore_archive import ArchiveWriter, archived_topics, local_part
 from ottla.cluster.replicas.archive.objects import IDENTITY
+from ottla.common.record.batch import with_header
+from ottla.common.record.rewriting import gap
+from ottla.common.record.transaction_markers import MarkerRecord, read_marker
 from ottla.model.archive import Archive
 from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import SCHEMAS
 from ottla.model.registry import NUMBER_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
-from ottla.record.rewriting import gap
-from ottla.record.transaction_markers import MarkerRecord, read_marker
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.batches import contiguous
+from ottla.tools.backup.batches import Cut, outcomes_of, runs, up_to
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.metadata import SCHEMA_IDS_SKIPPED, restored_metadata
+from ottla.tools.backup.restore_archive import ArchiveWriter, archived_topics, local_part
+from simulation.machines.store import SimulatedStore
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker, placed, shown
 from tests.backup.test_capture import with_records

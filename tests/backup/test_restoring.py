@@ -5,31 +5,36 @@ from pathlib import Path
 
 import pytest
 
-from ottla.backup.ages import DAY_MS, HOUR_MS, kept_backups
-from ottla.backup.batches import RUN_BATCHES_MAX, RUN_BYTES_MAX, Cut, runs, up_to
-from ottla.backup.calls import Calls
-from ottla.backup.errors import BackupError, DamagedBackupError, MissingBackupError, using_files
-from ottla.backup.maintenance import Pruner, prune, verify
-from ottla.backup.metadata import (
+from ottla.common.record.batch import RecordBatch, split_batches
+from ottla.common.record.rewriting import gap
+from ottla.model.archive import Archive
+from ottla.model.errors import RequestTimedOutError
+from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.replacing import replace
+from ottla.model.topic_names import CONSUMER_OFFSETS
+from ottla.storage.chunks.batches import contiguous, only_offsets
+from ottla.tools.backup.ages import DAY_MS, HOUR_MS, kept_backups
+from ottla.tools.backup.batches import RUN_BATCHES_MAX, RUN_BYTES_MAX, Cut, runs, up_to
+from ottla.tools.backup.calls import Calls
+from ottla.tools.backup.errors import (
+    BackupError,
+    DamagedBackupError,
+    MissingBackupError,
+    using_files,
+)
+from ottla.tools.backup.maintenance import Pruner, prune, verify
+from ottla.tools.backup.metadata import (
     PRODUCER_IDS_SKIPPED,
     SCHEMA_IDS_SKIPPED,
     Layout,
     lowered_settings,
     restored_metadata,
 )
-from ottla.backup.restore_archive import ArchiveWriter, archived_topics
-from ottla.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
-from ottla.backup.restore_topic import restore_topic
-from ottla.model.archive import Archive
-from ottla.model.errors import RequestTimedOutError
-from ottla.model.ids import NO_BROKER, TopicPartition
-from ottla.model.replacing import replace
-from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.rewriting import gap
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore
-from ottla.storage.chunks.batches import contiguous, only_offsets
+from ottla.tools.backup.restore_archive import ArchiveWriter, archived_topics
+from ottla.tools.backup.restore_cluster import SYNC_INTERVAL_BYTES, restore_cluster
+from ottla.tools.backup.restore_topic import restore_topic
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore
 from tests.backup.scripted import WEB, Scripted
 from tests.backup.test_batches import data, marker, placed, restored, shown
 from tests.backup.test_capture import raising, with_records

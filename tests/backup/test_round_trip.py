@@ -8,9 +8,10 @@ from datetime import timedelta
 
 import pytest
 
-from ottla.backup.errors import BackupError
 from ottla.client import Admin, ConfigChange, ConfigResource, Worker
 from ottla.client.admin.session import session_of
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import (
     CorruptMessageError,
@@ -24,9 +25,8 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, QuotaEntity
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.builder import BatchBuilder
 from ottla.storage.chunks.batches import commit_time_ms
+from ottla.tools.backup.errors import BackupError
 from ottla.v1 import backups_pb2, log_pb2
 from tests.access.secured_broker import rule
 from tests.backup.world import BACKUPS, eventually, now_ms

@@ -7,17 +7,17 @@ import asyncio
 
 import pytest
 
-from ottla.backup.errors import BackupError
-from ottla.backup.restore_topic import (
-    REQUESTS_IN_FLIGHT_MAX,
-    THROTTLED_MAX_MS,
-    Throttling,
-    send_in_order,
-)
 from ottla.model.errors import (
     OffsetOutOfRangeError,
     PolicyViolationError,
     ThrottlingQuotaExceededError,
+)
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.restore_topic import (
+    REQUESTS_IN_FLIGHT_MAX,
+    THROTTLED_MAX_MS,
+    Throttling,
+    send_in_order,
 )
 
 

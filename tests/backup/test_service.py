@@ -8,6 +8,8 @@ import pytest
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.serving.services.backups import BACKUP_WAIT_MAX_MS, BrokerBackupsService
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
+from ottla.common.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, with_header
+from ottla.common.record.rewriting import gap
 from ottla.controller.state import MetadataState
 from ottla.model.acls import Operation
 from ottla.model.errors import (
@@ -26,9 +28,7 @@ from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, with_header
-from ottla.record.rewriting import gap
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.backup.test_batches import data
 from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.world import ME, OTHER, START_MS, ManualClock, World, until

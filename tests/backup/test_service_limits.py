@@ -7,6 +7,8 @@ import pytest
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.serving.services.backups import UNARCHIVED_SEGMENTS_MAX
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.rewriting import gap
 from ottla.controller.state import MetadataState
 from ottla.model.errors import (
     CorruptMessageError,
@@ -16,9 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.metadata_levels import LATEST_LEVEL
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.rewriting import gap
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.backup.scripted import Scripted
 from tests.backup.test_batches import data
 from tests.backup.test_service import leader, service_with  # noqa: F401

@@ -6,13 +6,13 @@ from contextlib import closing
 
 import pytest
 
-from ottla.backup.calls import RetriedCalls
-from ottla.backup.chunks import PUT_BYTES_AT_ONCE, PUTS_AT_ONCE, BackupFiles
-from ottla.backup.errors import BackupError
-from ottla.backup.lease import EXPIRY_MS, RENEWAL_MS
-from ottla.backup.store import BackupStore, writer_of
-from ottla.runtime.objects import StoreUnavailableError
+from ottla.common.runtime.objects import StoreUnavailableError
 from ottla.storage.chunks.writer import NewFile
+from ottla.tools.backup.calls import RetriedCalls
+from ottla.tools.backup.chunks import PUT_BYTES_AT_ONCE, PUTS_AT_ONCE, BackupFiles
+from ottla.tools.backup.errors import BackupError
+from ottla.tools.backup.lease import EXPIRY_MS, RENEWAL_MS
+from ottla.tools.backup.store import BackupStore, writer_of
 from tests.backup.test_buckets import Bucket, written
 from tests.backup.test_repeating import Repeated
 from tests.virtual_time import Threads

@@ -8,26 +8,26 @@ from contextlib import AsyncExitStack, suppress
 from functools import partial
 from pathlib import Path
 
-from ottla.backup.capture import create_backup
-from ottla.backup.chunks import PUT_THREADS
-from ottla.backup.metadata import Layout
-from ottla.backup.restore_cluster import restore_cluster
-from ottla.backup.restore_topic import restore_topic
-from ottla.backup.selection import Selection
-from ottla.backup.store import BackupStore
 from ottla.client import Admin, NewTopic, Producer
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.session import session_of
 from ottla.client.errors import RecordsFailedError
 from ottla.client.rpc import error_from_message
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
+from ottla.common.runtime.directory_store import DirectoryStore
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.runtime.directory_store import DirectoryStore
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.workloads.backups import AtOnce
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.chunks import PUT_THREADS
+from ottla.tools.backup.metadata import Layout
+from ottla.tools.backup.restore_cluster import restore_cluster
+from ottla.tools.backup.restore_topic import restore_topic
+from ottla.tools.backup.selection import Selection
+from ottla.tools.backup.store import BackupStore
 from ottla.v1 import log_pb2
+from simulation.machines.disk import SimulatedDisk
+from simulation.workloads.backups import AtOnce
 from tests.polling import until
 from tests.registry.served import BrokerWithoutProcesses, Registry
 

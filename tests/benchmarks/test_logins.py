@@ -5,7 +5,7 @@ import argparse
 import pytest
 
 from benchmarks.load import logins, programs
-from ottla.security.certificates import Authority
+from ottla.common.security.certificates import Authority
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from ottla.client.blocking import Producer
-from ottla.connect.worker_client import WorkerClient
 from ottla.model.errors import ProducerFencedError
+from ottla.tools.connect.worker_client import WorkerClient
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
 

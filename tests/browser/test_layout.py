@@ -6,7 +6,7 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
-from ottla.console.topic_list import FEW_PARTITIONS
+from ottla.tools.console.topic_list import FEW_PARTITIONS
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
 

@@ -7,7 +7,7 @@ import pytest
 
 from ottla.client.blocking import Producer
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.schemas.codec.framing import prefix_of
 from tests.schemas.examples import OPTIONAL, record
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]

@@ -12,9 +12,9 @@ import pytest
 
 from ottla.client.blocking import Admin, Producer
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.console.records import RECORDS_FOLLOWED
+from ottla.common.schemas.codec.framing import prefix_of
 from ottla.model.image import QuotaEntity
-from ottla.schemas.codec.framing import prefix_of
+from ottla.tools.console.records import RECORDS_FOLLOWED
 from tests.commands import run_ottla
 from tests.console.untidy_topics import UntidyTopic
 from tests.schemas.examples import record

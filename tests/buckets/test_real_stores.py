@@ -4,8 +4,8 @@ import base64
 
 import pytest
 
-from ottla.runtime.objects import StoreRejectedError
-from ottla.runtime.stores import open_store
+from ottla.common.runtime.objects import StoreRejectedError
+from ottla.common.runtime.stores import open_store
 from tests.stores.test_conformance import *  # noqa: F403
 
 pytestmark = [pytest.mark.buckets, pytest.mark.timeout(180)]

@@ -12,7 +12,7 @@ import pytest
 from compat.installation import ROOT
 from compat.system_packages import download, need_toolchains
 from compat.verdict import NotAvailableError
-from ottla.simulation.checks.key_history import PartitionHistory
+from simulation.checks.key_history import PartitionHistory
 
 SEARCH_MAX_S = 60.0
 """Per history. One of half a minute usually takes less than a second."""

@@ -13,9 +13,9 @@ from typing import Final
 import grpc
 
 from ottla.client import Admin, TopicPartition
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import read_marker
 from ottla.model.errors import OttlaError
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import read_marker
 from ottla.v1 import log_pb2, log_pb2_grpc
 from tests.chaos.cluster import ASK_AGAIN_S, HEALED_TIMEOUT_S
 from tests.chaos.transaction_clients import PARTITIONS, TOPIC, seen

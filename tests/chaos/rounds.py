@@ -16,10 +16,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, TextIO
 
-from ottla.testing.workload import Workload
 from tests.chaos.cluster import FaultyCluster, controller_of, leader_of, wait_healed
 from tests.chaos.transaction_clients import TOPIC as COMPACTED_TOPIC
 from tests.chaos.transactions import TransactionWorkload
+from tests.workload import Workload
 
 TOPIC: Final = "chaos"
 ROUNDS_DEFAULT: Final = 12

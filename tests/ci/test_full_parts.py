@@ -6,8 +6,8 @@ import shlex
 import yaml
 
 from compat.suites import SUITES
-from ottla.simulation import profiles
 from scripts.full.parts import JOB_OVERHEAD_MINUTES, PROFILES, RELEASE, TIERS, expected_minutes
+from simulation import profiles
 from tests.repository import ROOT
 
 HOSTED_JOB_MINUTES_MAX = 360

@@ -8,7 +8,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.server.archive import archive_defaults, archive_line, check_location
 from ottla.cli.server.local_cluster_plan import UP_DEFAULTS, Wanted, plan_cluster
 from ottla.cli.server.options import Sources, load
-from ottla.config.sources import Found
+from ottla.common.config.brokers.sources import Found
 from ottla.model.errors import InvalidConfigError
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties
 

@@ -17,8 +17,8 @@ from ottla.cli.records.column_types import column_types
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import InputFormat
 from ottla.cli.records.line_records import BadLineError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 
 NOON_MS = 1_769_860_800_000
 DATE = {"type": "int", "logicalType": "date"}

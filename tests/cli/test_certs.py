@@ -10,8 +10,8 @@ from ottla.cli.connection import Connection
 from ottla.cli.main import run
 from ottla.cli.server import secure
 from ottla.cli.server.options import Sources
-from ottla.security.chains import missing_hosts
-from ottla.security.tls import channel_credentials, peer_credentials
+from ottla.common.security.chains import missing_hosts
+from ottla.common.security.tls import channel_credentials, peer_credentials
 
 CaptureFixture = pytest.CaptureFixture[str]
 

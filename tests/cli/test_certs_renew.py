@@ -9,8 +9,8 @@ import pytest
 from cryptography import x509
 
 from ottla.cli.main import run
-from ottla.security.certificates import Authority
-from ottla.security.tls import peer_credentials
+from ottla.common.security.certificates import Authority
+from ottla.common.security.tls import peer_credentials
 
 CaptureFixture = pytest.CaptureFixture[str]
 

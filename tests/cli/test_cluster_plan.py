@@ -22,11 +22,11 @@ from ottla.cli.server.local_voters import (
     voters_of,
 )
 from ottla.cli.server.options import Sources
-from ottla.config.addresses import Address
-from ottla.config.broker_config import broker_config
-from ottla.config.sources import Found
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.config.brokers.sources import Found
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import BrokerId
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.quorum_voters import remember_voters
 
 FILES = PosixFileSystem(sync=False)

@@ -21,7 +21,6 @@ from ottla.client.admin.values import (
     ReportedLog,
     TopicDescription,
 )
-from ottla.health.status import ClusterStatus, KeptStatus, cluster_status
 from ottla.model.administration import (
     BrokerDescription,
     LogDirectory,
@@ -33,6 +32,7 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.replacing import replace
+from ottla.tools.health.status import ClusterStatus, KeptStatus, cluster_status
 
 CaptureFixture = pytest.CaptureFixture[str]
 

@@ -18,8 +18,8 @@ from ottla.cli.client_loop import in_words_of_the_command_line
 from ottla.cli.connection import Connection
 from ottla.cli.main import cli, run
 from ottla.cli.output import ByteCount, print_facts, print_table
-from ottla.config.settings import SETTINGS, UNIT_ROWS
-from ottla.config.topic_settings import TOPIC_SETTINGS
+from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+from ottla.common.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.wording import as_size
 from tests.cli.test_cluster_status import Terminal
 from tests.commands import run_ottla
@@ -54,7 +54,6 @@ NAMES = [
     "user",
     "settings",
     "log",
-    "simulate",
 ]
 
 

@@ -5,8 +5,8 @@ import pytest
 from ottla.cli.connect.wait import await_copy
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
-from ottla.connect.mirror import connector_config
-from ottla.connect.worker_client import WorkerClient
+from ottla.tools.connect.mirror import connector_config
+from ottla.tools.connect.worker_client import WorkerClient
 from tests.connect.fake_worker import FakeWorker
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from ottla.cli.connection import options_to_reach
-from ottla.config.broker_config import TlsConfig
+from ottla.common.config.brokers.broker_config import TlsConfig
 
 DEFAULT = ["127.0.0.1:7092"]
 

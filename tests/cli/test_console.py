@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ottla.cli.server.console import names_of, why_closed
-from ottla.config.broker_config import BrokerConfig, broker_config
+from ottla.common.config.brokers.broker_config import BrokerConfig, broker_config
 
 OPEN = {"grpc.listen": "0.0.0.0:7092", "http.listen": "0.0.0.0:8092"}
 CERTIFICATE = {

@@ -7,7 +7,7 @@ import pytest
 
 from ottla.cli.main import run
 from ottla.cli.server.child_output import ChildOutput
-from ottla.runtime.syslog import with_priority
+from ottla.common.runtime.syslog import with_priority
 
 
 @pytest.fixture

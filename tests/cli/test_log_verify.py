@@ -9,8 +9,8 @@ from uuid import UUID
 import pytest
 
 from ottla.cli.main import run
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import LeaderEpoch
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.journal import Journal, JournalSettings
 from tests.storage.data_directories import CONFIG, TOPIC, WALL_MS, WEB, batches, stop

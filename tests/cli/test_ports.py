@@ -10,7 +10,7 @@ import pytest
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.ports import Endpoint, check_port, free_ports
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.testing.broker_process import free_port
 
 

@@ -17,7 +17,7 @@ from ottla.cli.records.pipe import OutputPipe
 from ottla.cli.records.printed import PrintedRecords
 from ottla.client import Consumer
 from ottla.client.producer.producer import Producer
-from ottla.record.filters import RecordFilter
+from ottla.common.record.filters import RecordFilter
 from tests.client.conftest import cluster, trio  # noqa: F401  # fixtures
 from tests.client.consumer.test_consumer import WEB_0, reading, take
 from tests.client.consumer.test_groups import committed

@@ -17,7 +17,7 @@ from ottla.cli.records.csv_types import CsvTypes
 from ottla.cli.records.inputs import InputFormat, open_inputs
 from ottla.cli.records.line_records import BadLineError
 from ottla.cli.records.parquet_folders import folder_columns
-from ottla.record.tabular import text_cell
+from ottla.common.record.tabular import text_cell
 
 LONG = gzip.compress(random.Random(1).randbytes(400_000).hex("\n", 40).encode(), 1)
 

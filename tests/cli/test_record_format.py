@@ -9,7 +9,7 @@ import pytest
 from ottla.cli.arguments import unescape
 from ottla.cli.records.format import format_writer, json_writer, values_writer
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.record.batch import TimestampType
+from ottla.common.record.batch import TimestampType
 
 
 def record(

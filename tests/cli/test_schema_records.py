@@ -9,7 +9,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.records.consume import consume
 from ottla.cli.records.produce import produce
 from ottla.client import blocking
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.schemas.codec.framing import prefix_of
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.client.served import ServedCluster
 

@@ -23,7 +23,7 @@ from google.protobuf import any_pb2
 from google.rpc import status_pb2
 from grpc_status import rpc_status
 
-from ottla.grpc_api.misdirected_calls import MisdirectedCalls
+from ottla.broker.grpc.misdirected_calls import MisdirectedCalls
 from ottla.model.errors import (
     FencedLeaderEpochError,
     NotLeaderOrFollowerError,

@@ -9,7 +9,7 @@ from typing import Any
 
 import grpc
 
-from ottla.grpc_common.errors import abort
+from ottla.common.grpc.errors import abort
 from ottla.model.errors import ElectionNotNeededError, InvalidRequestError, OttlaError, StorageError
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc
 from tests.client.fake_admin import described

@@ -14,9 +14,15 @@ from dataclasses import dataclass
 from typing import Any, cast
 from uuid import UUID, uuid5
 
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.grpc.groups import GroupsServicer
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.lists import Listed
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.metrics.history import History
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -31,11 +37,6 @@ from ottla.coordinator.requests import (
     OffsetToCommit,
 )
 from ottla.coordinator.shard import GroupShard
-from ottla.grpc_api.calls import Calls
-from ottla.grpc_api.groups import GroupsServicer
-from ottla.metrics.history import History
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import BrokerMetrics
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
     NotCoordinatorError,
@@ -55,7 +56,6 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.transactions import ProducerIdentity
-from ottla.runtime.system_clock import SystemClock
 from ottla.v1 import groups_pb2
 from tests.client.fake_admin import described
 from tests.client.fake_transactions import OFFSETS

@@ -4,6 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ottla.common.record.batch import (
+    BatchHeader,
+    RecordBatch,
+    crc_matches,
+    restamped,
+    split_batches,
+)
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidProducerEpochError,
@@ -15,9 +24,6 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, SEQUENCE_MAX
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import BatchHeader, RecordBatch, crc_matches, restamped, split_batches
-from ottla.record.records import Record, iterate_records
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.v1 import log_pb2
 
 

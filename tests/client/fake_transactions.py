@@ -19,7 +19,8 @@ from google.protobuf import any_pb2
 from google.rpc import status_pb2
 from grpc_status import rpc_status
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
+from ottla.common.record.batch import read_header
 from ottla.coordinator.effects import Token
 from ottla.coordinator.transactions.requests import (
     AddPartitions,
@@ -34,7 +35,6 @@ from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import CoordinatorNotAvailableError, NotCoordinatorError, OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import read_header
 from ottla.v1 import groups_pb2, log_pb2, transactions_pb2, transactions_pb2_grpc
 from tests.client.fake_admin import described
 

@@ -14,8 +14,8 @@ from ottla.client.connections import Connections
 from ottla.client.coordinators import Coordinator
 from ottla.client.settings import ConnectionSettings, read_settings
 from ottla.model.errors import CoordinatorLoadInProgressError, RequestTimedOutError
-from ottla.simulation.loop import now_ms, run_in_virtual_time
 from ottla.v1 import groups_pb2
+from simulation.loop import now_ms, run_in_virtual_time
 
 
 class Nowhere(Connections):

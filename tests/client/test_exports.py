@@ -24,7 +24,7 @@ def test_importing_the_package_imports_neither_grpc_nor_protobuf() -> None:
 
 def test_importing_the_clients_loads_no_grpc_and_builds_no_conversion() -> None:
     script = (
-        "import sys, ottla.client.blocking; from ottla.grpc_common.mapping import conversion_of;"
+        "import sys, ottla.client.blocking; from ottla.common.grpc.mapping import conversion_of;"
         "print('grpc' in sys.modules, conversion_of.cache_info().currsize)"
     )
 

@@ -10,7 +10,7 @@ import pytest
 from ottla.client.addresses import Address
 from ottla.client.errors import BrokerUnavailableError, NoResponseError
 from ottla.client.hedging import hedge
-from ottla.simulation.loop import run_in_virtual_time
+from simulation.loop import run_in_virtual_time
 
 DELAY_MS = 1_000
 

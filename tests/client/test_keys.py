@@ -30,12 +30,12 @@ from ottla.client import (
 from ottla.client.connections import Connections
 from ottla.client.keys.session import KeysSession
 from ottla.client.rpc import Status, StatusError
+from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.errors import (
     InvalidRequestError,
     PolicyViolationError,
     UnknownTopicOrPartitionError,
 )
-from ottla.runtime.broker_memory import BrokerMemory
 from ottla.testing.broker_process import free_port
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1.keys_pb2_grpc import KeysStub

@@ -15,12 +15,12 @@ from ottla.client.connections import Connections
 from ottla.client.metadata import STORAGE_ERROR_WAIT_MS, patience_ms
 from ottla.client.routing import ask_leaders
 from ottla.client.settings import ConnectionSettings
+from ottla.common.runtime.backoff import Backoff
 from ottla.model.errors import LeaderNotAvailableError, PolicyViolationError, StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
-from ottla.runtime.backoff import Backoff
-from ottla.simulation.loop import let_pass, now_ms
 from ottla.v1 import cluster_pb2, log_pb2, share_groups_pb2, topics_pb2
+from simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 WEB, OTHER = TopicPartition("web", 0), TopicPartition("web", 1)

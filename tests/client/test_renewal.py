@@ -10,7 +10,7 @@ from ottla.client.addresses import Address
 from ottla.client.connections import Connections
 from ottla.client.errors import BrokerUnavailableError
 from ottla.client.settings import ConnectionSettings
-from ottla.security.tls import server_context
+from ottla.common.security.tls import server_context
 from ottla.v1.cluster_pb2 import GetMetadataRequest, WatchMetadataRequest
 from tests.client.fake_broker import FakeCluster
 from tests.client.schemas.fake_registry import FakeRegistry

@@ -23,8 +23,8 @@ from ottla.client.settings import (
     WorkerSettings,
     read_settings,
 )
+from ottla.common.record.compression import Codec
 from ottla.model.errors import InvalidConfigError
-from ottla.record.compression import Codec
 
 PAIRS = [
     (ConnectionSettings, ConnectionOptions),

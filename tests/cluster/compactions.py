@@ -16,9 +16,9 @@ from ottla.cluster.replicas.compaction.messages import (
     encode_report,
 )
 from ottla.cluster.replicas.compaction.worker import work
-from ottla.config.compaction_settings import CompactorConfig
-from ottla.record.batch import RecordBatch, restamped
-from ottla.runtime.files import FileSystem
+from ottla.common.config.brokers.compaction_settings import CompactorConfig
+from ottla.common.record.batch import RecordBatch, restamped
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.compaction.rules import CompactionRules, SegmentToCompact
 from ottla.storage.compaction.space import AskForSpace
 from tests.cluster.world import START_MS, World

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.testing.broker_process import free_port
 from tests.runtime.test_listening import answers, needs_ipv6
 

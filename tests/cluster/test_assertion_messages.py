@@ -6,7 +6,9 @@ import pytest
 
 from ottla.cluster.replicas.replication.send_progress import SendProgress
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.runtime.open_files import OpenFiles
+from ottla.common.runtime.purgatory import Purgatory
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.shard import GroupShard
@@ -15,10 +17,8 @@ from ottla.coordinator.stored_time import StoredTime
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
-from ottla.runtime.open_files import OpenFiles
-from ottla.runtime.purgatory import Purgatory
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.v1.replication_pb2 import FollowPartition
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import OTHER, ManualClock

@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker, BrokerFailedError
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.model.errors import InvalidConfigError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.storage.directory.claim import DirectoryInUseError, ForeignDirectoryError

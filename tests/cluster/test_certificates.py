@@ -14,11 +14,11 @@ import pytest
 
 from ottla.broker.certificate_watch import CertificateWatch, read_validities
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
-from ottla.runtime.system_clock import SystemClock
-from ottla.security.certificate_files import CertificateFiles
-from ottla.security.certificates import Authority
-from ottla.security.expiry import DAY_MS, CertificateValidity
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.security.certificate_files import CertificateFiles
+from ottla.common.security.certificates import Authority
+from ottla.common.security.expiry import DAY_MS, CertificateValidity
 from tests.cluster.world import until
 
 

@@ -15,11 +15,15 @@ import pytest
 
 from ottla.client import Admin, NewTopic
 from ottla.cluster.replicas.rounds.write_behind import WriteBehind
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.frames import write_request_frame
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
 from ottla.testing.broker_process import free_port
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.frames import write_request_frame
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch
 from tests.cluster.world import until
 from tests.grpc_api.running_broker import DIRECTORY, RunningBroker

@@ -15,7 +15,7 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc, log_pb2_grpc
 from tests.batches import batch
 from tests.grpc_api.running_broker import produce

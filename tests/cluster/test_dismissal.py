@@ -8,15 +8,15 @@ import grpc
 import pytest
 
 from ottla.broker.dismissal import Dismissal
+from ottla.broker.kafka.network.connection import KAFKA_HEAD_START_MS
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.probes import get_standing
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.metadata import MetadataRequest
 from ottla.controller.staleness import PRESUMED, NoResponse, Staleness
-from ottla.kafka.network.connection import KAFKA_HEAD_START_MS
 from ottla.model.errors import DiskStalledError
 from ottla.v1 import cluster_pb2, pubsub_pb2, pubsub_pb2_grpc, types_pb2
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.metadata import MetadataRequest
 from tests.cluster.test_stalled_disk import get
 from tests.cluster.world import until
 from tests.grpc_api.running_broker import RunningBroker, bases, refusal

@@ -6,8 +6,8 @@ import socket
 import pytest
 
 from ottla.broker.loop_watch import CHECKS_PER_TIMEOUT, TIMEOUTS_WITHOUT_DISK, LoopWatch
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.dropping import drop_connections
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.dropping import drop_connections
 
 WRITE = DiskWait("a write", 0)
 

@@ -8,6 +8,12 @@ import pytest
 import pytest_asyncio
 
 from ottla.client import Admin, NewTopic
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import (
     ElectionNotNeededError,
@@ -18,8 +24,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.testing.broker_process import free_port
 from ottla.v1 import log_pb2, pubsub_pb2, pubsub_pb2_grpc, types_pb2
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.batches import batch
 from tests.cluster.world import until
 from tests.grpc_api.running_broker import RunningBroker

@@ -20,10 +20,14 @@ from ottla.broker.grpc_servers import grpc_servers
 from ottla.broker.lifecycle import Broker
 from ottla.broker.service_wiring import services
 from ottla.broker.wiring import BrokerParts
-from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
-from ottla.config.broker_setting import Section
-from ottla.config.settings import SETTINGS
-from ottla.config.sources import environment_variable
+from ottla.common.config.brokers.broker_config import (
+    BadConfigurationError,
+    BrokerConfig,
+    broker_config,
+)
+from ottla.common.config.brokers.broker_setting import Section
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.brokers.sources import environment_variable
 from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerEpoch
 from tests.cluster.object_graph import NOTHING, leaves

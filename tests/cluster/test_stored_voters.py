@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from ottla.broker.stored_voters import load_voters
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.controller.raft.engine import JOURNAL_FILE
 from ottla.controller.raft.fatal import raise_node_stopped
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.voters import Voter, VoterSet
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, OtherVotersError
+from simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 FOUNDING = {"controller.quorum.voters": "0@a:1,1@b:1,2@c:1"}

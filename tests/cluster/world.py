@@ -31,8 +31,9 @@ from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.serving.services.fetch import BrokerFetchService
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
 from ottla.cluster.serving.services.produce import BrokerProduceService, PendingAppend
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import BrokerMetrics
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import (
     NO_BROKER,
@@ -48,13 +49,12 @@ from ottla.model.ids import (
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from ottla.replication.leader import ProposeIsr
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.inodes import FileNode
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.inodes import FileNode
 from tests import polling
 from tests.batches import TIMESTAMP_MS, batch
 

@@ -4,8 +4,8 @@ import base64
 
 import pytest
 
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
 from tests.company.search import search_bytes, search_files
 
 MARKER = "MARK_7_42_"

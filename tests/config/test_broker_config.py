@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from ottla.config.addresses import Address, parse_address
-from ottla.config.broker_config import (
+from ottla.common.config.addresses import Address, parse_address
+from ottla.common.config.brokers.broker_config import (
     BadConfigurationError,
     BrokerConfig,
     broker_config,
 )
-from ottla.config.broker_setting import Section
-from ottla.config.inert_settings import RENAMED
-from ottla.config.resolved_settings import resolve_topic_settings
-from ottla.config.settings import SETTINGS, SPELLINGS, UNIT_ROWS
-from ottla.config.topic_settings import TOPIC_SETTINGS
+from ottla.common.config.brokers.broker_setting import Section
+from ottla.common.config.brokers.inert_settings import RENAMED
+from ottla.common.config.brokers.settings import SETTINGS, SPELLINGS, UNIT_ROWS
+from ottla.common.config.resolved_settings import resolve_topic_settings
+from ottla.common.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.ids import BrokerId
 
 DATA = Path("/data")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ottla.config.settings import SETTINGS, UNIT_ROWS
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 from tests.repository import ROOT
 
 PAGE = (ROOT / "docs" / "configuration.md").read_text()

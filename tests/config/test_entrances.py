@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.cli.server.console import why_closed
-from ottla.config.broker_config import broker_config
-from ottla.config.entrances import (
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.config.brokers.entrances import (
     console_needs_login,
     entrances,
     http_needs_login,

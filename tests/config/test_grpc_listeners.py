@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.addresses import Address
-from ottla.config.listeners import GrpcListener
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.listeners import GrpcListener
 from ottla.model.limits import BROKER_LISTENERS_MAX
 from tests.config.test_listeners import configured, problem
 

@@ -8,9 +8,9 @@ import pytest
 
 from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
-from ottla.config.deletion import OLDEST_RELEASE
-from ottla.config.keeping import DELETING, confirmed_settings, keeping_settings
-from ottla.config.settings import SETTINGS
+from ottla.common.config.brokers.keeping import DELETING, confirmed_settings, keeping_settings
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.deletion import OLDEST_RELEASE
 from ottla.controller.agreement import Electorate
 
 

@@ -4,8 +4,8 @@ from uuid import UUID
 
 import pytest
 
-from ottla.config.lineage import SOURCES_MAX, Lineage, Source
-from ottla.config.topic_settings import RESTORE_SOURCE, canonical_value
+from ottla.common.config.lineage import SOURCES_MAX, Lineage, Source
+from ottla.common.config.topic_settings import RESTORE_SOURCE, canonical_value
 
 A, B, C = (Source("cluster", UUID(int=number), "web") for number in range(1, 4))
 ORIGINAL = Lineage({})

@@ -6,11 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BadConfigurationError, BrokerConfig, broker_config
-from ottla.config.listeners import KafkaListener
-from ottla.config.settings import SETTINGS
-from ottla.config.sources import load_broker_config
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import (
+    BadConfigurationError,
+    BrokerConfig,
+    broker_config,
+)
+from ottla.common.config.brokers.listeners import KafkaListener
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.brokers.sources import load_broker_config
 
 TLS = {"ssl.certificate.location": "/c.pem", "ssl.key.location": "/k.pem"}
 

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ottla.cli.arguments import parse_settings
-from ottla.config.points_in_time import plausible_field_ms, timestamp_of
-from ottla.config.quantities import (
+from ottla.common.config.points_in_time import plausible_field_ms, timestamp_of
+from ottla.common.config.quantities import (
     duration_ms_of,
     quota_of,
     setting_text_of,

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from ottla.config.broker_config import BadConfigurationError, BrokerConfig
-from ottla.config.settings import SETTINGS, UNIT_ROWS
-from ottla.config.sources import (
+from ottla.common.config.brokers.broker_config import BadConfigurationError, BrokerConfig
+from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+from ottla.common.config.brokers.sources import (
     Found,
     default_data_directory,
     environment_variable,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.text import NotTextError, decode_text
+from ottla.common.config.text import NotTextError, decode_text
 
 TEXT = "größe = 1\r\n€ 𝄞\n"
 

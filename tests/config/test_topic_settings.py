@@ -8,9 +8,13 @@ from typing import get_type_hints
 import pytest
 from msgspec.structs import fields
 
-from ottla.config.resolved_settings import RESOLVED_SETTINGS, TopicSettings, resolve_topic_settings
-from ottla.config.topic_setting import SettingType, TopicSetting
-from ottla.config.topic_settings import (
+from ottla.common.config.resolved_settings import (
+    RESOLVED_SETTINGS,
+    TopicSettings,
+    resolve_topic_settings,
+)
+from ottla.common.config.topic_setting import SettingType, TopicSetting
+from ottla.common.config.topic_settings import (
     INERT_SETTINGS,
     TOPIC_SETTINGS,
     canonical_value,

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.files import File, FileSystem
-from ottla.runtime.open_files import OpenFiles
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.retrying_files import RetryingFileSystem
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.runtime.files import File, FileSystem
+from ottla.common.runtime.open_files import OpenFiles
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.retrying_files import RetryingFileSystem
+from simulation.machines.disk import SimulatedDisk
 
 
 def _posix() -> FileSystem:

@@ -9,7 +9,7 @@ from collections import Counter
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
-from ottla.connect import loaders
+from ottla.tools.connect import loaders
 
 
 class FakeWorker:

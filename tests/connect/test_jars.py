@@ -5,8 +5,8 @@ import os
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.jars import LOCK, install_jars, read_lock
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.jars import LOCK, install_jars, read_lock
 
 # Delivers, as Maven does, a file for each artifactItem of the pom.
 MAVEN = """#!/bin/sh

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.java import find_java, version_of
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.java import find_java, version_of
 
 
 def java(tmp_path, version):

@@ -6,10 +6,15 @@ import stat
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.login import PASSWORD_SETTING, PASSWORD_VARIABLE, login_settings, password_file
-from ottla.connect.secrets import make_folder, secrets_directory
-from ottla.connect.worker_client import WorkerClient
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.login import (
+    PASSWORD_SETTING,
+    PASSWORD_VARIABLE,
+    login_settings,
+    password_file,
+)
+from ottla.tools.connect.secrets import make_folder, secrets_directory
+from ottla.tools.connect.worker_client import WorkerClient
 from tests.connect.fake_worker import FakeWorker
 
 SECURED = {"security.protocol": "SASL_SSL"}

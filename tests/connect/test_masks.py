@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.masks import with_earlier_masks
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.masks import with_earlier_masks
 
 STARS, HASH = "column.mask.with.3.chars", "column.mask.hash.v2.SHA-256.with.salt.x"
 TRANSFORM = {

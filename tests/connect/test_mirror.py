@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.mirror import connector_config
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.mirror import connector_config
 
 
 def test_records_and_offsets_are_copied_by_connectors_that_share_what_they_remember():

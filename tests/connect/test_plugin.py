@@ -7,8 +7,8 @@ import pytest
 
 from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError
-from ottla.connect.jars import InstalledJars, cache_directory, install_jars
-from ottla.connect.plugin import build_plugin, plugin_directory
+from ottla.tools.connect.jars import InstalledJars, cache_directory, install_jars
+from ottla.tools.connect.plugin import build_plugin, plugin_directory
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -33,6 +33,6 @@ def test_plugin_has_its_classes_beside_debezium(tmp_path, options):
 
     folder = plugin_directory(jars) / "ottla"
     with zipfile.ZipFile(folder / "ottla.jar") as jar:
-        assert "ottla/connect/PostgresSource.class" in jar.namelist()
+        assert "ottla/tools/connect/PostgresSource.class" in jar.namelist()
     assert list(folder.glob("debezium-connector-postgres-*.jar"))
     assert bool(fetched) == bool(options)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.connect.errors import ConnectError
-from ottla.connect.postgres import connector_config, slot_name
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.postgres import connector_config, slot_name
 
 
 def test_address_says_everything():

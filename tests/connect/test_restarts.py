@@ -1,6 +1,6 @@
 """A failed task is restarted later each time, and never given up."""
 
-from ottla.connect.restarts import (
+from ottla.tools.connect.restarts import (
     CONNECT_RESTART_DELAY_MAX_MS,
     CONNECT_RESTART_DELAY_MIN_MS,
     CONNECT_STEADY_MS,
@@ -8,7 +8,7 @@ from ottla.connect.restarts import (
     Restart,
     Restarts,
 )
-from ottla.connect.tasks import Task, TaskId
+from ottla.tools.connect.tasks import Task, TaskId
 
 ID = TaskId("shop", 0)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.connect.secrets import is_secret, keep_only, put_away, redact
+from ottla.tools.connect.secrets import is_secret, keep_only, put_away, redact
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.connect.tasks import read_status, reason_of
+from ottla.tools.connect.tasks import read_status, reason_of
 
 TRACE = """org.apache.kafka.connect.errors.ConnectException: An exception occurred. It stops.
 \tat io.debezium.pipeline.ErrorHandler.setProducerThrowable(ErrorHandler.java:67)

@@ -5,16 +5,16 @@ import sys
 from pathlib import Path
 
 from ottla.client.profile import Profile, client_files
-from ottla.connect.cluster_login import java_settings
-from ottla.connect.jars import InstalledJars
-from ottla.connect.worker import WorkerPlan, WorkerProcess, for_all_clients, write_properties
-from ottla.loading.decoding import credentials
+from ottla.tools.connect.cluster_login import java_settings
+from ottla.tools.connect.jars import InstalledJars
+from ottla.tools.connect.worker import WorkerPlan, WorkerProcess, for_all_clients, write_properties
+from ottla.tools.loading.decoding import credentials
 
 
 def test_worker_ends_when_its_starter_is_killed():
     program = (
         "import os, signal\n"
-        "from ottla.connect.worker import WorkerProcess\n"
+        "from ottla.tools.connect.worker import WorkerProcess\n"
         "WorkerProcess(['sleep', '600'], kafka='')\n"
         "os.kill(os.getpid(), signal.SIGKILL)\n"
     )

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from ottla.cli.server.console import console_of
-from ottla.config.broker_config import broker_config
-from ottla.console.application import console
-from ottla.console.login import LOGGED_OUT
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.tools.console.application import console
+from ottla.tools.console.login import LOGGED_OUT
 from tests.console.browser import basic, routes_of, visit
 
 PASSED = 503

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import count
 
 from ottla.client import JobCounts
-from ottla.console.charts import chart, rates
-from ottla.console.queues import history_of
-from ottla.metrics.history import HISTORY_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
-from ottla.metrics.samples import GroupLagSample
+from ottla.common.metrics.history import HISTORY_MS, LAG_SERIES_MAX, TRAFFIC_INTERVAL_MS, History
+from ottla.common.metrics.samples import GroupLagSample
+from ottla.tools.console.charts import chart, rates
+from ottla.tools.console.queues import history_of
 
 
 def test_axes_have_round_labels_that_cover_the_data():

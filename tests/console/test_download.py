@@ -16,10 +16,10 @@ from ottla.client import NewTopic, Producer, TopicPartition
 from ottla.client.admin.admin import Admin
 from ottla.client.schemas.decoder import DecodedRecord
 from ottla.client.schemas.record_files import COLUMNS_MAX, JsonLinesFile
-from ottla.console.application import console
-from ottla.console.clients import Reach
-from ottla.console.download import DOWNLOADS_MAX, _gather
 from ottla.model.errors import OffsetOutOfRangeError
+from ottla.tools.console.application import console
+from ottla.tools.console.clients import Reach
+from ottla.tools.console.download import DOWNLOADS_MAX, _gather
 from tests.console.browser import visit
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]

@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.client import Consumer, TopicPartition
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 from tests.access.secured_broker import rule
 from tests.console.browser import basic, visit
 from tests.console.test_forms import produce_form

@@ -10,9 +10,9 @@ import pytest
 from starlette.responses import RedirectResponse, Response
 
 from ottla.client.admin.logs import Logs
-from ottla.console.forms import Forms, Message
 from ottla.model.errors import UnknownTopicIdError
 from ottla.model.ids import TopicPartition
+from ottla.tools.console.forms import Forms, Message
 from tests.console.browser import hidden_fields
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.console.guard import why_refused
+from ottla.tools.console.guard import why_refused
 
 NAMES = {"broker1", "kafka.example"}
 

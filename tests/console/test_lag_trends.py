@@ -6,8 +6,8 @@ import pytest
 
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.lags import GroupLag, PartitionLag
-from ottla.console.lag_trends import PAUSE_MAX_MS, LagTrends
 from ottla.model.ids import TopicPartition
+from ottla.tools.console.lag_trends import PAUSE_MAX_MS, LagTrends
 from tests.health.test_checks import member
 
 WEB = TopicPartition("web", 0)

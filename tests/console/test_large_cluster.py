@@ -13,15 +13,15 @@ from ottla.cli.doctor.run import report
 from ottla.client import Admin, ConfigChange, ConfigResource, NewTopic, Producer
 from ottla.client.admin.pages import PAGE_ITEMS
 from ottla.client.admin.queue_readers import other_readers
-from ottla.connect.worker import DEFAULTS
-from ottla.console import access
-from ottla.console.groups import PARTITIONS_SHOWN
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
-from ottla.health.connector_facts import collect_connect
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
-from ottla.runtime.bounded_map import for_each
+from ottla.tools.connect.worker import DEFAULTS
+from ottla.tools.console import access
+from ottla.tools.console.groups import PARTITIONS_SHOWN
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
+from ottla.tools.health.connector_facts import collect_connect
 from tests.access.secured_broker import PASSWORD, TOPIC, USER, rule
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(300)]

@@ -8,9 +8,9 @@ import re
 
 import pytest
 
-from ottla.console import markup as pieces
-from ottla.console.markup import inline, matches_of
-from ottla.console.text import excerpt, readable
+from ottla.tools.console import markup as pieces
+from ottla.tools.console.markup import inline, matches_of
+from ottla.tools.console.text import excerpt, readable
 
 MARKUP = '<img src="/x" onerror="1">'
 

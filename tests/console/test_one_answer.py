@@ -11,10 +11,10 @@ from ottla.cli.group.lag import group_rows, partition_rows
 from ottla.client import Admin, Consumer
 from ottla.client.admin.history import lag_history
 from ottla.client.admin.logs import Logs
-from ottla.health.collect import Collector
-from ottla.health.group_watch import GroupWatch
-from ottla.metrics.history import LAG_INTERVAL_MS
+from ottla.common.metrics.history import LAG_INTERVAL_MS
 from ottla.model.ids import TopicPartition
+from ottla.tools.health.collect import Collector
+from ottla.tools.health.group_watch import GroupWatch
 from tests.access.secured_broker import GROUP, PASSWORD, TOPIC, USER, rule
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.console.lag_trends import PAUSE_MAX_MS
-from ottla.console.pace import page_pause_ms, topics_pause_ms
+from ottla.tools.console.lag_trends import PAUSE_MAX_MS
+from ottla.tools.console.pace import page_pause_ms, topics_pause_ms
 
 
 @pytest.mark.parametrize(("page_s", "topics_s"), [(0.001, 0.001), (0.02, 0.05), (0.1, 1.5)])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ottla.console.rates import SAMPLE_AGE_MAX_MS, Amount, Rates
+from ottla.tools.console.rates import SAMPLE_AGE_MAX_MS, Amount, Rates
 
 
 def rates(*samples: tuple[int, Amount]) -> Rates:

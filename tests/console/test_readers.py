@@ -10,13 +10,13 @@ import pytest
 from ottla.cli.group.lag import partition_rows
 from ottla.client import Consumer, NewTopic, Producer
 from ottla.client.admin.transactions import abort_described
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
-from ottla.health.group_watch import GroupWatch
 from ottla.model import dead_letters
 from ottla.model.errors import InvalidTransactionStateError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
+from ottla.tools.health.group_watch import GroupWatch
 from tests.access.secured_broker import GROUP, TOPIC, rule
 from tests.console.browser import hidden_fields
 

@@ -16,14 +16,14 @@ from ottla.cli.main import run
 from ottla.cli.server.console import console_of
 from ottla.client import Producer
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.config.broker_config import broker_config
-from ottla.console.application import console
-from ottla.console.browsing import LOOK_S
-from ottla.console.clients import Reach
-from ottla.record.varint import encode
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
-from ottla.security.tls import server_context
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.record.varint import encode
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
+from ottla.common.security.tls import server_context
+from ottla.tools.console.application import console
+from ottla.tools.console.browsing import LOOK_S
+from ottla.tools.console.clients import Reach
 from tests.access.secured_broker import TOPIC, rule
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.cluster.world import SlowDisk

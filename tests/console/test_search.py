@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 
 from ottla.client import NewTopic, Producer, TopicPartition
-from ottla.console.records import RECORDS_FOLLOWED
+from ottla.tools.console.records import RECORDS_FOLLOWED
 from tests.access.secured_broker import TOPIC, rule
 from tests.console.browser import visit
 from tests.console.test_download import topic_with

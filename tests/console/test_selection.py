@@ -4,8 +4,8 @@ from collections import defaultdict
 
 import pytest
 
-from ottla.console.selection import SEARCHED_CHARACTERS_MAX, filter_of
 from ottla.model.errors import InvalidRequestError
+from ottla.tools.console.selection import SEARCHED_CHARACTERS_MAX, filter_of
 
 
 @pytest.mark.parametrize("parameter", ["find", "field"])

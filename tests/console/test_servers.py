@@ -9,18 +9,18 @@ from starlette.requests import Request
 from ottla.cli.server.console import tls_arguments
 from ottla.client.addresses import Address
 from ottla.client.admin.servers import servers_of
-from ottla.config import addresses
-from ottla.config.broker_config import broker_config
-from ottla.console.application import _templates
-from ottla.console.brokers import brokers_page
-from ottla.console.clients import Credentials
-from ottla.console.commands import program_for
-from ottla.console.happenings import TOGETHER_MS, happenings
-from ottla.console.page import Page
+from ottla.common.config import addresses
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.model.administration import ChangeKind, RecentChange
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.load import CONSOLE_CLIENT_ID, BrokerLoad
 from ottla.model.replacing import replace
+from ottla.tools.console.application import _templates
+from ottla.tools.console.brokers import brokers_page
+from ottla.tools.console.clients import Credentials
+from ottla.tools.console.commands import program_for
+from ottla.tools.console.happenings import TOGETHER_MS, happenings
+from ottla.tools.console.page import Page
 from tests.console.test_application import CLIENT_CERTIFICATES
 from tests.health.servers import cluster_of, without
 from tests.health.test_load_checks import SHOP

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.console.text import (
+from ottla.tools.console.text import (
     CUT_AT_CHARACTERS,
     Shown,
     indented,

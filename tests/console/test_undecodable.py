@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from ottla.cli.main import run
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.schemas.codec.framing import prefix_of
 from tests.console import test_schemas
 from tests.console.test_schemas import ROOT, SiteOfRoot, encoded, produce
 from tests.schemas.examples import record

@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack
 
 import grpc
 
-from ottla.record.builder import BatchBuilder
+from ottla.common.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, topics_pb2, topics_pb2_grpc
 
 LARGE_BYTES = 30_000_000

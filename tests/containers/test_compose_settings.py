@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from ottla.config.addresses import Address
-from ottla.config.sources import load_broker_config
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.sources import load_broker_config
 from tests.repository import ROOT
 
 SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]

@@ -2,10 +2,10 @@
 
 import pytest
 
-from ottla.backup.metadata import decode_metadata
 from ottla.controller.snapshot import exported_snapshot
 from ottla.model.errors import PolicyViolationError
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
+from ottla.tools.backup.metadata import decode_metadata
 from tests.controller.test_archives import Archiving
 
 

@@ -1,7 +1,7 @@
 """A new broker gets its share of the bytes by itself, and nothing else moves without a request."""
 
 from ottla.broker.move_parts import copying_rate
-from ottla.config.fill_settings import FILL_ENABLE
+from ottla.common.config.brokers.fill_settings import FILL_ENABLE
 from ottla.controller.requests import EstablishCluster
 from ottla.controller.topics import TopicDefaults
 from ottla.model.moves import MoveGoalKind

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
-from ottla.config.key_index_rules import ExistingTopic, check_key_index
+from ottla.common.config.key_index_rules import ExistingTopic, check_key_index
 from ottla.controller.requests import ConfigChanges
 from ottla.controller.topic_rules import ElectionRules, TopicRules
 from ottla.model.administration import ConfigChange, ConfigOperation

@@ -4,7 +4,7 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.config.automatic_settings import chosen_settings
+from ottla.common.config.automatic_settings import chosen_settings
 from ottla.controller.requests import ConfigChanges
 from ottla.model.administration import ConfigChange
 from tests.controller.metadata import Metadata

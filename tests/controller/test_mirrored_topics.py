@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.mirroring import MIRROR_KEYS
+from ottla.common.config.mirroring import MIRROR_KEYS
 from ottla.model.errors import InvalidConfigError, InvalidPartitionsError
 from tests.controller.metadata import Metadata
 from tests.controller.test_protection import alter

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from ottla.config.resolved_settings import resolve_topic_settings
+from ottla.common.config.resolved_settings import resolve_topic_settings
 from ottla.controller.requests import (
     AlterBrokerConfigs,
     AlterTopicConfigs,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.quoted_keys import has_plain_keys
+from ottla.common.config.quoted_keys import has_plain_keys
 from ottla.controller.requests import ConfigChanges, EstablishCluster
 from ottla.model.administration import ConfigChange
 from tests.controller.metadata import Metadata

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from ottla.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS, TOPIC_SETTINGS
+from ottla.common.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS, TOPIC_SETTINGS
 from ottla.model.errors import InvalidConfigError
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
 from ottla.model.replacing import replace

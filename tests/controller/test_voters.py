@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.raft.voters import VOTERS_MAX, Voter
 from ottla.controller.records import AnswerOutcome
 from ottla.controller.requests import AddVoter, ReadmitVoter, RemoveVoter, UnregisterBroker

@@ -12,7 +12,8 @@ from collections.abc import Callable, Mapping
 from random import Random
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.group_records import ConsumerGroupRegularExpressionKey, read_record_key
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import ConsumerHeartbeatResult
 from ottla.model.errors import (
@@ -22,7 +23,6 @@ from ottla.model.errors import (
     UnreleasedInstanceIdError,
 )
 from ottla.model.ids import TopicId
-from ottla.wire.group_records import ConsumerGroupRegularExpressionKey, read_record_key
 from tests.coordinator.consumer_world import MINUTE_MS, ConsumerWorld
 
 SETTINGS: Final = GroupSettings()

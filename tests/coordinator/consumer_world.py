@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping
 from itertools import count
 from uuid import UUID
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.group_records import VALUE_CLASSES, read_record_key, read_record_value
 from ottla.coordinator.consumer.group import ConsumerGroup
 from ottla.coordinator.consumer.requests import check_heartbeat
 from ottla.coordinator.effects import Effects, GroupRecord
@@ -20,7 +21,6 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, PartitionEpoch, TopicId
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
-from ottla.wire.group_records import VALUE_CLASSES, read_record_key, read_record_value
 
 PARTITION = PartitionImage(
     replicas=(BrokerId(1),),

@@ -7,7 +7,12 @@ from typing import Any
 from uuid import UUID
 
 from ottla.cluster.serving.subscribe import classic_assignment
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.codec import write_message
+from ottla.common.wire.messages.consumer_protocol_subscription import (
+    ConsumerProtocolSubscription,
+    TopicPartition,
+)
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     ConsumerHeartbeatResult,
@@ -24,11 +29,6 @@ from ottla.coordinator.requests import (
 )
 from ottla.model.errors import MemberIdRequiredError, OttlaError, RebalanceInProgressError
 from ottla.model.ids import TopicId
-from ottla.wire.codec import write_message
-from ottla.wire.messages.consumer_protocol_subscription import (
-    ConsumerProtocolSubscription,
-    TopicPartition,
-)
 from tests.coordinator.shell import Shell, commit_of
 
 PARTITIONS = 6

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.classic.joining import CLASSIC_PROTOCOLS_PER_MEMBER_MAX
 from ottla.coordinator.requests import DescribeClassicGroup, JoinedMember, MemberProtocol
 from ottla.model.errors import (

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.classic.group import GROUP_RECORD_BYTES_MAX
 from ottla.coordinator.effects import Token
 from ottla.coordinator.requests import DescribeClassicGroup, SyncGroup

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import FetchOffsets
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.stored_time import FUTURE_TIMESTAMPS_KEPT_MS, ClockReading

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.consumer.connections import (
     CALLS_PER_MEMBER_MAX,
     HEARTBEAT_IN_FLIGHT_MS,

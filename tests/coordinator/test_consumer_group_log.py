@@ -6,13 +6,7 @@ from random import Random
 
 import pytest
 
-from ottla.coordinator.consumer import records
-from ottla.coordinator.consumer.member import MemberProfile
-from ottla.coordinator.consumer.records import ReplayedGroup
-from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.requests import CommitOffsets, OffsetToCommit
-from ottla.model.ids import Offset, TopicPartition
-from ottla.wire.group_records import (
+from ottla.common.wire.group_records import (
     ConsumerGroupCurrentMemberAssignmentKey,
     ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupPartitionMetadataKey,
@@ -21,6 +15,12 @@ from ottla.wire.group_records import (
     CurrentTopicPartitions,
     read_record_key,
 )
+from ottla.coordinator.consumer import records
+from ottla.coordinator.consumer.member import MemberProfile
+from ottla.coordinator.consumer.records import ReplayedGroup
+from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.requests import CommitOffsets, OffsetToCommit
+from ottla.model.ids import Offset, TopicPartition
 from tests.coordinator.consumer_walk import shuffled
 from tests.coordinator.consumer_world import Client, ConsumerWorld, settle
 

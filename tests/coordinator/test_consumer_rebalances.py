@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.model.errors import UnknownMemberIdError
 from tests.coordinator.consumer_world import MINUTE_MS, Client, ConsumerWorld, settle
 

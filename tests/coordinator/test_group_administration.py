@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.group_table import GROUP_BYTES_PER_SHARD_MAX, GROUPS_PER_SHARD_MAX
 from ottla.coordinator.offsets import COMMITTED_OFFSET_TEXT_PER_SHARD_MAX
 from ottla.coordinator.requests import (

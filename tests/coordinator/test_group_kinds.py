@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerGroupDescription,
     ConsumerHeartbeat,

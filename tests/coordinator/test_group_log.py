@@ -4,14 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.requests import (
-    ConsumerHeartbeat,
-    DescribeClassicGroup,
-    DescribeConsumerGroup,
-)
-from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
-from ottla.wire.group_records import (
+from ottla.common.wire.group_records import (
     GroupMetadataKey,
     GroupMetadataValue,
     MemberMetadata,
@@ -20,7 +13,14 @@ from ottla.wire.group_records import (
     write_record_key,
     write_record_value,
 )
-from ottla.wire.malformed import MalformedError
+from ottla.common.wire.malformed import MalformedError
+from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.requests import (
+    ConsumerHeartbeat,
+    DescribeClassicGroup,
+    DescribeConsumerGroup,
+)
+from ottla.model.limits import WIRE_REQUEST_ELEMENTS_MAX
 from tests.coordinator.shell import Member, Shell, commit_of, failure, stable, subscription
 
 

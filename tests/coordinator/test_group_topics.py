@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.wire.last_topics import LAST_TOPICS_KEY_PREFIX
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     DeleteGroup,
@@ -12,7 +13,6 @@ from ottla.coordinator.requests import (
     DescribeConsumerGroup,
 )
 from ottla.model.ids import TopicPartition
-from ottla.wire.last_topics import LAST_TOPICS_KEY_PREFIX
 from tests.coordinator.shell import DAY_MS, Member, Shell, image_of, stable, subscription
 from tests.coordinator.test_new_partitions import join_by_heartbeat
 

@@ -7,6 +7,7 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.wire.group_records import GroupMetadataKey, write_record_key
 from ottla.coordinator.records import (
     StoredOffset,
     offset_record,
@@ -16,7 +17,6 @@ from ottla.coordinator.records import (
     split_offset_key,
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
-from ottla.wire.group_records import GroupMetadataKey, write_record_key
 
 EVERY_KIND = [
     StoredOffset(

@@ -6,7 +6,13 @@ from uuid import UUID
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.group_records import (
+    OffsetCommitKey,
+    OffsetCommitValue,
+    read_record_key,
+    read_record_value,
+)
 from ottla.coordinator.offsets import COMMITTED_OFFSETS_PER_SHARD_MAX
 from ottla.coordinator.requests import (
     CommitOffsets,
@@ -25,12 +31,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import Offset, TopicId, TopicPartition
 from ottla.model.replacing import replace
-from ottla.wire.group_records import (
-    OffsetCommitKey,
-    OffsetCommitValue,
-    read_record_key,
-    read_record_value,
-)
 from tests.coordinator.shell import (
     NOBODY_LEADS,
     Member,

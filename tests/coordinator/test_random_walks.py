@@ -6,6 +6,12 @@ from collections import Counter
 
 import pytest
 
+from ottla.common.wire.group_records import (
+    OffsetCommitKey,
+    OffsetCommitValue,
+    read_record_key,
+    read_record_value,
+)
 from ottla.coordinator.classic import requests as classic_requests
 from ottla.coordinator.classic.group import ClassicGroup
 from ottla.coordinator.effects import Token
@@ -14,12 +20,6 @@ from ottla.coordinator.shard import GroupShard
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.wire.group_records import (
-    OffsetCommitKey,
-    OffsetCommitValue,
-    read_record_key,
-    read_record_value,
-)
 from tests.coordinator.walk import GROUPS, MIXED_GROUP, LossyShell, Walk
 from tests.seeds import seeds
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
-from ottla.config.share_settings import ShareSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.config.brokers.share_settings import ShareSettings
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     DeleteGroup,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import DeleteOffsets, DescribeClassicGroup
 from ottla.model.errors import (
     FencedInstanceIdError,

@@ -42,7 +42,7 @@ PERIODIC = {
     "ProbesServicer.ProbeLink",
 }
 """These run by the clock, and would fall into most attempts on a slow machine."""
-GIVE_TURNS = ("runtime/scheduler.py", "runtime/fair_queue.py")
+GIVE_TURNS = ("common/runtime/scheduler.py", "common/runtime/fair_queue.py")
 """The scheduler also resumes periodic tasks, so only the functions that it calls are counted."""
 
 

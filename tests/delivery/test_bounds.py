@@ -2,11 +2,18 @@
 
 import pytest
 
-from ottla.config.share_settings import RECORD_LOCKS_MAX, RETRY_BACKOFF_MAX_MS
-from ottla.delivery.acknowledgements import ACKNOWLEDGED_RANGES_MAX, check_acknowledgements
-from ottla.delivery.history import HISTORY_MS, MINUTE_MS, AttemptHistory
-from ottla.delivery.machine import GRACE_CHECK_INTERVAL_MS, LOCK_CHECK_INTERVAL_MIN_MS, DeadRange
-from ottla.delivery.spans import Holder
+from ottla.common.config.brokers.share_settings import RECORD_LOCKS_MAX, RETRY_BACKOFF_MAX_MS
+from ottla.coordinator.delivery.acknowledgements import (
+    ACKNOWLEDGED_RANGES_MAX,
+    check_acknowledgements,
+)
+from ottla.coordinator.delivery.history import HISTORY_MS, MINUTE_MS, AttemptHistory
+from ottla.coordinator.delivery.machine import (
+    GRACE_CHECK_INTERVAL_MS,
+    LOCK_CHECK_INTERVAL_MIN_MS,
+    DeadRange,
+)
+from ottla.coordinator.delivery.spans import Holder
 from ottla.model.errors import InvalidRequestError
 from ottla.model.jobs import DeliveryState, JobRange, MinuteCounts
 from ottla.model.share_delivery import RETRY_AFTER_MAX_MS, Acknowledgement, AcknowledgeType, Reclaim

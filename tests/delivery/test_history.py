@@ -1,6 +1,6 @@
 """The history of attempts has the last day, per minute, in bounded memory."""
 
-from ottla.delivery.history import COUNTS_MAX, HISTORY_MS, MINUTE_MS, AttemptHistory
+from ottla.coordinator.delivery.history import COUNTS_MAX, HISTORY_MS, MINUTE_MS, AttemptHistory
 from ottla.model.jobs import MinuteCounts
 
 

@@ -7,18 +7,18 @@ from dataclasses import dataclass
 
 import pytest
 
-from ottla.config.share_settings import RECORD_LOCKS_MAX, ShareSettings
-from ottla.coordinator.share.partition_state import STORED_RANGES_MAX
-from ottla.coordinator.share.ranges import merged
-from ottla.delivery.acknowledgements import check_acknowledgements
-from ottla.delivery.machine import (
+from ottla.common.config.brokers.share_settings import RECORD_LOCKS_MAX, ShareSettings
+from ottla.coordinator.delivery.acknowledgements import check_acknowledgements
+from ottla.coordinator.delivery.machine import (
     ARCHIVING_RECORDS_MAX,
     LOCK_CHECK_INTERVAL_MIN_MS,
     PASSED_SPANS_MAX,
     RETRYING_RECORDS_MAX,
     DeliveryMachine,
 )
-from ottla.delivery.spans import Holder
+from ottla.coordinator.delivery.spans import Holder
+from ottla.coordinator.share.partition_state import STORED_RANGES_MAX
+from ottla.coordinator.share.ranges import merged
 from ottla.model.errors import InvalidRequestError, PolicyViolationError
 from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import RETRY_AFTER_MAX_MS, Acknowledgement, AcknowledgeType

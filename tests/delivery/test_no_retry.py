@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.delivery.machine import RECLAIM_WAIT_MS, DeadRange
-from ottla.delivery.spans import Holder
+from ottla.coordinator.delivery.machine import RECLAIM_WAIT_MS, DeadRange
+from ottla.coordinator.delivery.spans import Holder
 from ottla.model.share_delivery import LOST_CAUSE, Acknowledgement, Reclaim
 from tests.delivery.test_machine import ACCEPT, RELEASE, RENEW, acknowledge, machine_with, take
 

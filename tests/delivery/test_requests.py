@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.delivery.machine import PASSED_SPANS_MAX, RETRYING_RECORDS_MAX
-from ottla.delivery.spans import Holder
+from ottla.coordinator.delivery.machine import PASSED_SPANS_MAX, RETRYING_RECORDS_MAX
+from ottla.coordinator.delivery.spans import Holder
 from ottla.model.errors import PolicyViolationError
 from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, AcquiredRange, Reclaim

@@ -9,7 +9,7 @@ import yaml
 
 from ottla import __version__
 from ottla.cli.backup.commands import create
-from ottla.config.sources import Found, load_broker_config
+from ottla.common.config.brokers.sources import Found, load_broker_config
 from tests.deploy import pages
 from tests.deploy.machines import need, run, write_program
 from tests.deploy.nodes import expand

@@ -7,7 +7,7 @@ import jsonschema
 import pytest
 import yaml
 
-from ottla.config.settings import SETTINGS
+from ottla.common.config.brokers.settings import SETTINGS
 from tests.repository import ROOT
 
 pytestmark = pytest.mark.smoke

@@ -13,7 +13,7 @@ import pytest
 
 from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError
-from ottla.connect.jars import cache_directory
+from ottla.tools.connect.jars import cache_directory
 from tests.deploy import by_hand, pages
 from tests.deploy.backup_unit import check_backs_up_and_stops
 from tests.deploy.machines import wait_until

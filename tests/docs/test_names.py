@@ -33,8 +33,8 @@ def test_every_warning_and_error_of_the_log_is_explained_and_no_other() -> None:
 
 
 def test_every_invariant_of_the_simulation_is_explained() -> None:
-    names = set(found(r'^.*(?<!cast\()"([A-Z][a-z]+[A-Z]\w+)"', SOURCE / "simulation"))
-    modules = (ast.parse(path.read_text()) for path in (SOURCE / "simulation").rglob("*.py"))
+    names = set(found(r'^.*(?<!cast\()"([A-Z][a-z]+[A-Z]\w+)"', ROOT / "simulation"))
+    modules = (ast.parse(path.read_text()) for path in (ROOT / "simulation").rglob("*.py"))
     docstrings = "".join(ast.get_docstring(module) or "" for module in modules)
 
     assert {name for name in names if f"``{name}``" not in docstrings} <= {"LogAppendTime"}

@@ -20,7 +20,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 import ottla.client.blocking
-from ottla.security.broker_secret import create_secret_file
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import run_ottla

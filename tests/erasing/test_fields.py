@@ -7,14 +7,14 @@ from uuid import UUID
 
 import pytest
 
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.digests import digests_of
-from ottla.erasing.fields import fingerprint, identity_of
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.digests import digests_of
+from ottla.common.erasing.fields import fingerprint, identity_of
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.erasures import Erasure, PartitionReach, Selection, TopicReach
 from ottla.model.registry import SchemaContent
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 from tests.erasure_values import keyed
 
 TOPIC_ID, SALT = UUID(int=1), bytes(16)

@@ -6,17 +6,17 @@ from uuid import UUID
 
 import pytest
 
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.digests import digests_of
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.digests import digests_of
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import RecordBatch, restamped, split_batches, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
+from ottla.common.record.rewriting import without_records
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
-from ottla.record.batch import RecordBatch, restamped, split_batches, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.record.rewriting import without_records
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import batch
 
 TOPIC_ID, LETTERS_ID, SALT = UUID(int=1), UUID(int=2), bytes(16)

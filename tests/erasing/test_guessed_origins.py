@@ -5,12 +5,12 @@ from uuid import UUID
 import msgspec
 import pytest
 
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.digests import digests_of, identity_digest_of
-from ottla.erasing.fields import fingerprint
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.digests import digests_of, identity_digest_of
+from ottla.common.erasing.fields import fingerprint
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import RecordBatch
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, Selection, TopicReach
-from ottla.record.batch import RecordBatch
 from tests.batches import batch
 
 SALT, DERIVED_ID = bytes(16), UUID(int=2)

@@ -4,17 +4,17 @@ from uuid import UUID
 
 import pytest
 
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.digests import digests_of
-from ottla.erasing.fields import fingerprint
-from ottla.erasing.filter import Eraser
-from ottla.erasing.origins import HEADER, Origin, fingerprints_of
-from ottla.erasing.selectors import ErasedOrigins
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.digests import digests_of
+from ottla.common.erasing.fields import fingerprint
+from ottla.common.erasing.filter import Eraser
+from ottla.common.erasing.origins import HEADER, Origin, fingerprints_of
+from ottla.common.erasing.selectors import ErasedOrigins
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, Selection, TopicReach
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 from tests.batches import batch
 
 TOPIC_ID, DERIVED_ID, EARLIER_ID, SALT = UUID(int=1), UUID(int=2), UUID(int=3), bytes(16)

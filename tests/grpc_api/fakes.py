@@ -13,6 +13,8 @@ from collections.abc import (
 from dataclasses import dataclass, field
 from typing import Any
 
+from ottla.broker.grpc.calls import Calls
+from ottla.broker.grpc.server import GrpcServer
 from ottla.cluster.api.admin import DescribedConfig, DescribedQuorum
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.lists import Listed
@@ -30,6 +32,9 @@ from ottla.cluster.api.services import (
     TopicDescription,
 )
 from ottla.cluster.serving.access.service import BrokerAccessService
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.record.batch import restamped, split_batches
 from ottla.controller.requests import (
     CreatedTopic,
     ListReportedLogs,
@@ -41,10 +46,6 @@ from ottla.controller.requests import (
     UnregisterBroker,
 )
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
-from ottla.grpc_api.calls import Calls
-from ottla.grpc_api.server import GrpcServer
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.registry import BrokerMetrics
 from ottla.model.administration import (
     BrokerDescription,
     ConfigChange,
@@ -78,7 +79,6 @@ from ottla.model.ids import (
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
-from ottla.record.batch import restamped, split_batches
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from tests.cluster.no_quotas import NoQuotas

@@ -13,10 +13,10 @@ import pytest
 from google.rpc import status_pb2
 
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.errors import StorageError
-from ottla.record.batch import split_batches
-from ottla.runtime.broker_memory import BrokerMemory
 from ottla.v1 import (
     cluster_pb2,
     cluster_pb2_grpc,

@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from ottla.grpc_api.admission import Admission
+from ottla.broker.grpc.admission import Admission
+from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import BATCH_BYTES_MAX, GIB, MIB, REQUEST_BYTES_MAX
 from ottla.model.memory_budget import MemoryBudget
-from ottla.runtime.broker_memory import BrokerMemory
 
 LARGE = bytes(30 * MIB)
 NEVER_MS = 3_600_000

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 
 BROKER = Address("broker-0", 7_092)
 

@@ -2,8 +2,8 @@
 
 from google.protobuf import descriptor_pool
 
-import ottla.grpc_api.server  # noqa: F401 -- registers the services
-from ottla.grpc_api.call_work import WORK_BY_METHOD
+import ottla.broker.grpc.server  # noqa: F401 -- registers the services
+from ottla.broker.grpc.call_work import WORK_BY_METHOD
 
 
 def test_every_method_with_a_kind_of_work_exists():

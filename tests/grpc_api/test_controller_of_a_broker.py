@@ -18,7 +18,8 @@ from ottla.cluster.quorum.controller.controller_messages import (
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.controller import GrpcRemoteControllers
 from ottla.cluster.rpc.controller_servicer import ControllerServicer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import CreateTopics, NewTopic, Request, UnfenceBroker
 from ottla.controller.sessions import BrokerSessions
@@ -32,7 +33,6 @@ from ottla.model.errors import (
     StaleBrokerEpochError,
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, MetadataOffset
-from ottla.runtime.system_clock import SystemClock
 from tests.cluster.quorum.controller.control_plane import ME, ControlPlane, control_plane
 from tests.polling import until
 

@@ -3,8 +3,8 @@
 import grpc
 import pytest
 
+from ottla.broker.grpc import convert
 from ottla.cluster.api.services import PartitionFetched
-from ottla.grpc_api import convert
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
 from ottla.v1 import log_pb2, log_pb2_grpc

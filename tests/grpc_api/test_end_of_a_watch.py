@@ -8,9 +8,9 @@ from typing import Any, cast
 
 import pytest
 
+from ottla.broker.grpc.metadata_watch import serve_watch
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.api.services import MetadataChange
-from ottla.grpc_api.metadata_watch import serve_watch
 from ottla.model.errors import BrokerNotAvailableError
 
 

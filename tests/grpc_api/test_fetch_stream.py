@@ -7,7 +7,7 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.record.builder import BatchBuilder
+from ottla.common.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ottla.broker.grpc import convert
 from ottla.cluster.api.services import PartitionFetched
-from ottla.grpc_api import convert
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.v1 import log_pb2
 from ottla.v1.log_pb2 import FetchResponse

@@ -2,9 +2,9 @@
 
 import pytest
 
-from ottla.grpc_api.group_description import described
-from ottla.wire.codec import write_message
-from ottla.wire.messages.consumer_protocol_assignment import (
+from ottla.broker.grpc.group_description import described
+from ottla.common.wire.codec import write_message
+from ottla.common.wire.messages.consumer_protocol_assignment import (
     ConsumerProtocolAssignment,
     TopicPartition,
 )

@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
 from ottla.testing.broker_process import free_port
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc, groups_pb2, groups_pb2_grpc
 

@@ -10,8 +10,8 @@ import grpc
 import pytest
 import pytest_asyncio
 
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX, TAIL_APPEND_BYTES_MAX
-from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, types_pb2
 from tests.batches import batch
 from tests.grpc_api.running_broker import NOW_MS, RunningBroker, bases, produce, refusal

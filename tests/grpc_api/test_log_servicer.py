@@ -7,7 +7,7 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.record.batch import crc_matches, split_batches
+from ottla.common.record.batch import crc_matches, split_batches
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 from tests.batches import batch as raw_batch
 

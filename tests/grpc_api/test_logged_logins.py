@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.grpc_api.callers import Callers
+from ottla.broker.grpc.callers import Callers
+from ottla.common.runtime.cache import IDLE_MS
+from ottla.common.security.passwords import Passwords, credential_for
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.runtime.cache import IDLE_MS
-from ottla.security.passwords import Passwords, credential_for
 from tests.cluster.world import ManualClock
 
 SHA_256 = ScramMechanism.SHA_256

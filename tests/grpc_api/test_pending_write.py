@@ -5,7 +5,7 @@ import asyncio
 import grpc
 import pytest
 
-from ottla.grpc_api.pending_operation import PendingWrite
+from ottla.broker.grpc.pending_operation import PendingWrite
 
 
 @pytest.mark.parametrize("error", [None, grpc.aio.InternalError()])

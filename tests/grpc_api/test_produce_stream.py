@@ -8,8 +8,8 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.grpc_api.produce_stream import PRODUCE_STREAM_UNANSWERED_BYTES_MAX
-from ottla.record.builder import BatchBuilder
+from ottla.broker.grpc.produce_stream import PRODUCE_STREAM_UNANSWERED_BYTES_MAX
+from ottla.common.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, log_pb2_grpc
 from tests.grpc_api.fakes import Server
 

@@ -5,8 +5,8 @@ import asyncio
 import grpc
 import pytest
 
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.publishers import PUBLISHER_ID_MIN
-from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, pubsub_pb2, pubsub_pb2_grpc, topics_pb2, types_pb2
 from tests.grpc_api.running_broker import NOW_MS, RunningBroker, refusal
 

@@ -11,14 +11,14 @@ from typing import Any
 import grpc
 import pytest
 
+from ottla.broker.grpc.connections import Connections
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.gate import Gate
 from ottla.cluster.serving.services.client_rates import QuotaWindows
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
-from ottla.grpc_api.connections import Connections
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import ClusterImage, QuotaEntity
-from ottla.runtime.system_clock import SystemClock
 from ottla.v1 import log_pb2_grpc, topics_pb2, topics_pb2_grpc
 from tests.grpc_api.fakes import ListedLogs, NamedTopics, new_server
 

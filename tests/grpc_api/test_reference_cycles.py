@@ -6,11 +6,11 @@ from collections import Counter
 
 import pytest
 
+from ottla.broker.grpc.admission import Reception
+from ottla.broker.kafka.network.connection import KafkaConnection
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription
 from ottla.controller.state import Replay
-from ottla.grpc_api.admission import Reception
-from ottla.kafka.network.connection import KafkaConnection
 from ottla.v1 import topics_pb2
 from tests.grpc_api.running_broker import RunningBroker
 from tests.grpc_api.test_subscribe import SETTINGS, publish, subscribe, values

@@ -11,7 +11,7 @@ import pytest
 from google.rpc import status_pb2
 
 from ottla.cluster.rpc.follow.servicer import ReplicationServicer
-from ottla.grpc_common.errors import DETAILS_TRAILER
+from ottla.common.grpc.errors import DETAILS_TRAILER
 from ottla.v1 import replication_pb2_grpc, types_pb2
 from ottla.v1.replication_pb2 import (
     FollowAcknowledgement,

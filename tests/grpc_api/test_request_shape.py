@@ -5,8 +5,8 @@ from google.protobuf.message import Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.grpc_api.request_shape import LIST_ITEMS_MAX, _Walk, parsed_bytes, shape_of
-from ottla.grpc_common.fields import field_start
+from ottla.broker.grpc.request_shape import LIST_ITEMS_MAX, _Walk, parsed_bytes, shape_of
+from ottla.common.grpc.fields import field_start
 from ottla.model.errors import InvalidRecordError, InvalidRequestError, MessageTooLargeError
 from ottla.model.limits import MIB
 from ottla.model.memory_budget import GRPC_ITEM_BYTES, MemoryBudget

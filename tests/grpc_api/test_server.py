@@ -15,8 +15,8 @@ from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
+from ottla.broker.grpc.server import URGENT_METHODS
 from ottla.cluster.api.gate import Gate
-from ottla.grpc_api.server import URGENT_METHODS
 from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.v1 import (
     cluster_pb2,

@@ -2,14 +2,14 @@
 
 import pytest
 
+from ottla.broker.grpc.share_records import CONSUME_RESPONSE_BYTES_MAX, record_responses
 from ottla.cluster.api.share import PartitionAcquired
-from ottla.grpc_api.share_records import CONSUME_RESPONSE_BYTES_MAX, record_responses
+from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
+from ottla.common.record.compression import Codec
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import DECODED_RECORD_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcquiredRange
-from ottla.record.batch import HEADER_BYTES, split_batches, with_header
-from ottla.record.compression import Codec
 from tests.batches import batch
 
 

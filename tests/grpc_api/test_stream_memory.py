@@ -5,8 +5,8 @@ import tracemalloc
 
 import pytest
 
+from ottla.broker.grpc import convert
 from ottla.cluster.api.services import FetchLimits
-from ottla.grpc_api import convert
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.memory_budget import MemoryBudget
 from ottla.v1 import log_pb2

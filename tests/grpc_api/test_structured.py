@@ -6,18 +6,18 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from ottla.broker.grpc import convert
+from ottla.broker.grpc.structured import ANSWER_BYTES_MAX, parts_of
 from ottla.cluster.api.services import FetchFailed, PartitionFetched
-from ottla.grpc_api import convert
-from ottla.grpc_api.structured import ANSWER_BYTES_MAX, parts_of
+from ottla.common.record.batch import split_batches, with_header
+from ottla.common.record.compression import Codec, compress
+from ottla.common.record.varint import encode
+from ottla.common.runtime.decoding import Pause, SlicedDecoding
+from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OffsetOutOfRangeError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import DECODED_RECORD_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches, with_header
-from ottla.record.compression import Codec, compress
-from ottla.record.varint import encode
-from ottla.runtime.decoding import Pause, SlicedDecoding
-from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.v1 import log_pb2, types_pb2
 from tests.batches import batch as raw_batch
 from tests.grpc_api.running_broker import NOW_MS, RunningBroker, produce

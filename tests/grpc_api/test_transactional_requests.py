@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.broker.grpc import convert
 from ottla.cluster.api.services import WritingTransaction
-from ottla.grpc_api import convert
 from ottla.model.errors import InvalidRecordError
 from ottla.v1 import log_pb2, types_pb2
 from tests.batches import batch

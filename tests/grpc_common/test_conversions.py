@@ -14,9 +14,10 @@ from ottla.cluster.api.erasures import PartitionId
 from ottla.cluster.api.transactions import TransactionListing
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
 from ottla.cluster.serving.subscribe import calls
+from ottla.common.grpc.mapping import conversion_of
+from ottla.common.security.access import Verdict
 from ottla.controller import requests
 from ottla.coordinator.requests import GroupListing
-from ottla.grpc_common.mapping import conversion_of
 from ottla.model import administration, erasure_requests, moves
 from ottla.model.acls import Acl
 from ottla.model.demotion import Demotion
@@ -26,7 +27,6 @@ from ottla.model.image import QuotaEntity
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.server_plan import ServerPlan
 from ottla.model.users import ScramCredential
-from ottla.security.access import Verdict
 from ottla.v1 import (
     access_pb2,
     cluster_pb2,
@@ -112,7 +112,7 @@ def users():
     return {
         ".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts): ast.parse(text)
         for path in PACKAGE.rglob("*.py")
-        if b"from ottla.grpc_common.mapping import" in (text := path.read_bytes())
+        if b"from ottla.common.grpc.mapping import" in (text := path.read_bytes())
     }
 
 

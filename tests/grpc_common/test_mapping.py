@@ -4,7 +4,7 @@ from dataclasses import make_dataclass
 
 import pytest
 
-from ottla.grpc_common.mapping import message_of, value_of
+from ottla.common.grpc.mapping import message_of, value_of
 from ottla.model.administration import (
     CompactionProgress,
     ConfigEntry,

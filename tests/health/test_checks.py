@@ -17,9 +17,6 @@ from ottla.client.admin.values import (
     PartitionDescription,
     TopicDescription,
 )
-from ottla.health.checks import examine
-from ottla.health.facts import Answered, Backlog, Endpoint, Facts
-from ottla.health.finding import Finding, Severity
 from ottla.model.administration import (
     ArchiveStatus,
     BrokerDescription,
@@ -32,6 +29,9 @@ from ottla.model.administration import (
 from ottla.model.errors import DiskStalledError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.facts import Answered, Backlog, Endpoint, Facts
+from ottla.tools.health.finding import Finding, Severity
 
 NOW_MS = 1_800_000_000_000
 GB = 1_000_000_000

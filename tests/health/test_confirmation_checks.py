@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.health.checks import examine
 from ottla.model.confirmation import Confirmation
 from ottla.model.limits import CLOCK_TOLERANCE_MS
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
 from tests.health.test_checks import SOUND, answered, only
 
 HOUR_MS = 3_600_000

@@ -3,11 +3,11 @@
 import pytest
 
 from ottla.cli.doctor.bundle import write_bundle
-from ottla.connect.metrics import ConnectMetrics
-from ottla.connect.reports import reports_for_checks
-from ottla.health.checks import examine
-from ottla.health.connector_facts import ConnectFacts
 from ottla.model.replacing import replace
+from ottla.tools.connect.metrics import ConnectMetrics
+from ottla.tools.connect.reports import reports_for_checks
+from ottla.tools.health.checks import examine
+from ottla.tools.health.connector_facts import ConnectFacts
 from tests.connect.fake_worker import FakeWorker
 from tests.health.test_checks import GB, SOUND
 

@@ -1,8 +1,8 @@
 """``ottla doctor`` warns before brokers reject new groups and transactional ids."""
 
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import SOUND, only
 
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
 from ottla.model.confirmation import Confirmation
 from ottla.model.delays import Delays
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.errors import StorageError
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import BROKERS, NOW_MS, SOUND, only, partition, topic
 
 REASON = "broker 2's disk takes 210 ms per sync, the others' 2 ms"

@@ -6,12 +6,12 @@ import pytest
 
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.share_groups import QueuePartition
-from ottla.health.disk_checks import check_inodes, check_space
 from ottla.model.administration import ArchiveStatus, DirectoryContents, HostedPartition
 from ottla.model.ids import TopicPartition
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
+from ottla.tools.health.disk_checks import check_inodes, check_space
 from tests.health.test_checks import BROKERS, GB, SOUND, answered, partition, topic
 
 WEB = TopicPartition("web", 0)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.health.finding import Severity
 from ottla.model.replacing import replace
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import SOUND, only
 
 SASL = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9092"}

@@ -6,9 +6,9 @@ import pytest
 
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.lags import GroupLag, PartitionLag
-from ottla.health.group_watch import WATCH_MS, GroupWatch
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.tools.health.group_watch import WATCH_MS, GroupWatch
 from tests.health.test_checks import NOW_MS, member
 
 WEB, OTHER = TopicPartition("web", 0), TopicPartition("web", 1)

@@ -1,9 +1,9 @@
 """``ottla doctor`` names the reason for which a follower cannot call its leader."""
 
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
 from ottla.model.administration import LinkFailure
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import SOUND, only
 
 REASON = "b0:7092: the response has HTTP status 503"

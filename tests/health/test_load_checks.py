@@ -8,11 +8,11 @@ import pytest
 from ottla.cli.doctor.bundle import write_bundle
 from ottla.cli.doctor.run import report
 from ottla.client.addresses import Address
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
-from ottla.health.finding import Severity
 from ottla.model.load import BrokerLoad, ClientCost
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import BROKERS, SOUND, answered, only
 from tests.virtual_time import in_virtual_time
 

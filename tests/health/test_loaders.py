@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.cli.doctor.bundle import write_bundle
-from ottla.connect import loaders
-from ottla.connect.metrics import ConnectMetrics
-from ottla.connect.reports import reports_for_checks
+from ottla.tools.connect import loaders
+from ottla.tools.connect.metrics import ConnectMetrics
+from ottla.tools.connect.reports import reports_for_checks
 from tests.connect.fake_worker import FakeWorker
 from tests.health.test_connectors import facts, findings
 

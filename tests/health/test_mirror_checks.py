@@ -2,11 +2,11 @@
 
 import pytest
 
-from ottla.health.finding import Severity
-from ottla.health.mirror_checks import check_mirrors
 from ottla.model.administration import HostedPartition
 from ottla.model.ids import TopicPartition
 from ottla.model.mirroring import MIRROR_BEHIND_MS, MIRROR_SILENT_MS, MirrorStatus
+from ottla.tools.health.finding import Severity
+from ottla.tools.health.mirror_checks import check_mirrors
 from tests.health.test_checks import GB
 from tests.health.test_disk_checks import answer, facts_of
 

@@ -7,12 +7,17 @@ import asyncio
 from ottla.cli.doctor.run import report
 from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.pages import PAGE_ITEMS, PAGING_MAX_S, in_pages
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
-from ottla.health.group_watch import REMEMBERED_MS, WATCH_MS, GroupWatch, likeliest_trouble_first
-from ottla.health.omissions import Omissions
 from ottla.model.errors import GroupAuthorizationError, RequestTimedOutError
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
+from ottla.tools.health.group_watch import (
+    REMEMBERED_MS,
+    WATCH_MS,
+    GroupWatch,
+    likeliest_trouble_first,
+)
+from ottla.tools.health.omissions import Omissions
 from tests.health.test_checks import NOW_MS, SOUND
 from tests.health.test_group_watch import lag
 from tests.virtual_time import in_virtual_time

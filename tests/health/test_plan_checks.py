@@ -5,13 +5,13 @@ import json
 from ottla.cli.connection import Connection
 from ottla.cli.doctor.planned_servers import planned_servers
 from ottla.client.addresses import Address
-from ottla.health.checks import examine
-from ottla.health.facts import NO_RESPONSE, Endpoint
-from ottla.health.machine_checks import check_addresses
-from ottla.health.plan_checks import check_missing_servers
+from ottla.common.security.identity import INSTALLER_PRINCIPAL
 from ottla.model.replacing import replace
 from ottla.model.server_plan import ServerPlan
-from ottla.security.identity import INSTALLER_PRINCIPAL
+from ottla.tools.health.checks import examine
+from ottla.tools.health.facts import NO_RESPONSE, Endpoint
+from ottla.tools.health.machine_checks import check_addresses
+from ottla.tools.health.plan_checks import check_missing_servers
 from tests.health.servers import cluster_of, without
 from tests.health.test_checks import only
 

@@ -1,9 +1,9 @@
 """``ottla doctor`` reports producers that are forgotten early, and the clients that create them."""
 
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
 from ottla.model.producers import ProducerCreator, ProducerMemory
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
 from tests.health.test_checks import SOUND, only
 
 CRON = ProducerCreator(principal="User:ann", client_id="cron", host="10.9.9.9", states=900)

@@ -7,11 +7,11 @@ import pytest
 
 from ottla.client.addresses import Address
 from ottla.client.admin.servers import Server, are_groups, servers_of
-from ottla.health.checks import examine
-from ottla.health.finding import Severity
-from ottla.health.load_checks import check_replica_sets
 from ottla.model.load import CONSOLE_CLIENT_ID, BrokerLoad
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.finding import Severity
+from ottla.tools.health.load_checks import check_replica_sets
 from tests.health.servers import cluster_of, ids_on, without
 from tests.health.test_checks import BROKERS, NOW_MS, SOUND, answered, only
 from tests.health.test_load_checks import FULL, SHOP

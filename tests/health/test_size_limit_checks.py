@@ -2,9 +2,9 @@
 
 import pytest
 
-from ottla.health.finding import Severity
-from ottla.health.size_limit_checks import check_size_limits
 from ottla.model.administration import HostedPartition, SizeLimitStatus
+from ottla.tools.health.finding import Severity
+from ottla.tools.health.size_limit_checks import check_size_limits
 from tests.health.test_checks import GB
 from tests.health.test_disk_checks import WEB, answer, facts_of
 

@@ -3,7 +3,7 @@
 import asyncio
 import os
 
-from ottla.http.application_process import serve
+from ottla.broker.http.port.application_process import serve
 
 unfinished = []
 

@@ -7,14 +7,14 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
+from ottla.broker.http.port.api import Api, Route
+from ottla.broker.http.port.content_coding import INFLATED_STEP_BYTES
+from ottla.broker.http.port.cross_site import CrossSiteGuard
+from ottla.broker.http.port.server import HTTP_IDLE_CONNECTIONS_MIN, HTTP_REQUESTS_MAX, HttpServer
 from ottla.cluster.api.gate import Gate
-from ottla.http.api import Api, Route
-from ottla.http.content_coding import INFLATED_STEP_BYTES
-from ottla.http.cross_site import CrossSiteGuard
-from ottla.http.server import HTTP_IDLE_CONNECTIONS_MIN, HTTP_REQUESTS_MAX, HttpServer
-from ottla.metrics.registry import BrokerMetrics
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.runtime.request_memory import RequestMemory
 from ottla.model import errors
-from ottla.runtime.request_memory import RequestMemory
 from tests.http.clients import connected, request, until
 
 BODY_BYTES_MAX = 2_000_000

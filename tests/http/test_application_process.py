@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from ottla.http.application_process import (
+from ottla.broker.http.port.application_process import (
     PART_BYTES_MAX,
     ApplicationFailedError,
     ApplicationProcess,

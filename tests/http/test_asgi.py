@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import uvloop
 
-from ottla.http.asgi import Message, Receive, Send
-from ottla.http.client import Client
-from ottla.http.connection import Connection
-from ottla.http.server import HTTP_BODY_BYTES_MAX, HttpServer
-from ottla.metrics.registry import BrokerMetrics
+from ottla.broker.http.port.asgi import Message, Receive, Send
+from ottla.broker.http.port.client import Client
+from ottla.broker.http.port.connection import Connection
+from ottla.broker.http.port.server import HTTP_BODY_BYTES_MAX, HttpServer
+from ottla.common.metrics.registry import BrokerMetrics
 from tests.http.test_server import body, status
 
 OK: dict[str, Any] = {

@@ -9,7 +9,11 @@ import random
 import h11
 import pytest
 
-from ottla.http.parsing import HTTP_REQUEST_BYTES_MAX, MalformedRequestError, RequestParser
+from ottla.broker.http.port.parsing import (
+    HTTP_REQUEST_BYTES_MAX,
+    MalformedRequestError,
+    RequestParser,
+)
 
 SEEDS = range(1_000)
 SMUGGLED = b"GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n"

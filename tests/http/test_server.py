@@ -12,10 +12,10 @@ from collections.abc import AsyncIterator
 import pytest
 import uvloop
 
-from ottla.http.parsing import HTTP_REQUEST_BYTES_MAX
-from ottla.http.server import HttpServer
-from ottla.metrics.registry import BrokerMetrics
-from ottla.security.certificates import Authority
+from ottla.broker.http.port.parsing import HTTP_REQUEST_BYTES_MAX
+from ottla.broker.http.port.server import HttpServer
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.security.certificates import Authority
 from tests.http.clients import connected
 
 

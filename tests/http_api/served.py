@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 
 from ottla.broker.lifecycle import Broker
 from ottla.client import Admin, NewTopic
-from ottla.config.broker_config import broker_config
-from ottla.runtime.broker_memory import BrokerMemory
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.broker_memory import BrokerMemory
 from tests.cluster.world import SlowDisk
 from tests.http.clients import connected, request
 

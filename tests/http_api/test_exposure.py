@@ -2,11 +2,11 @@
 
 import pytest
 
+from ottla.broker.http.port.client import Client
+from ottla.broker.http.port.errors import HttpRequestError
 from ottla.broker.http_login import check_transport
-from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.config.entrances import http_needs_login
-from ottla.http.client import Client
-from ottla.http.errors import HttpRequestError
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.entrances import http_needs_login
 
 EXPOSED = {"http.listen": "0.0.0.0:8092"}
 RULES = {"authorizer.enable": "true"}

@@ -7,16 +7,16 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from ottla.broker.http.api import encoding
+from ottla.broker.http.api.decoding import batch_records, decode_query, line_records, single_record
+from ottla.broker.http.api.messages import BATCH_ITEMS_MAX, PollQuery, RecordQuery
 from ottla.cli.records.record_json import decode_record, encode_record
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
-from ottla.http_api import encoding
-from ottla.http_api.decoding import batch_records, decode_query, line_records, single_record
-from ottla.http_api.messages import BATCH_ITEMS_MAX, PollQuery, RecordQuery
+from ottla.common.record.records import Record
+from ottla.common.record.subscription_ids import decode_position, join_offsets
+from ottla.common.record.varint import encode
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError
-from ottla.record.records import Record
-from ottla.record.subscription_ids import decode_position, join_offsets
-from ottla.record.varint import encode
 
 AWKWARD = [
     None,

@@ -7,8 +7,8 @@ from urllib.parse import quote
 import pytest
 import pytest_asyncio
 
+from ottla.broker.http.port.errors import body_of, headers_of, status_of
 from ottla.client import NewTopic
-from ottla.http.errors import body_of, headers_of, status_of
 from ottla.model.errors import OutcomeUnknownError
 from tests.cluster.world import SlowDisk
 from tests.http.clients import connected, until

@@ -7,10 +7,10 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from ottla.http_api.subscribing import KEEP_ALIVE_S
+from ottla.broker.http.api.subscribing import KEEP_ALIVE_S
+from ottla.common.runtime.broker_memory import BrokerMemory
+from ottla.common.runtime.response_memory import ResponseMemory
 from ottla.model.image import QuotaEntity
-from ottla.runtime.broker_memory import BrokerMemory
-from ottla.runtime.response_memory import ResponseMemory
 from tests.http.clients import until
 from tests.http_api.served import served
 

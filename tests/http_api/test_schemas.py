@@ -12,7 +12,7 @@ from avro.io import BinaryDecoder, DatumReader
 from avro.schema import parse
 
 from ottla.client import NewTopic
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.model import Schema, SchemaType
 from tests.http_api.served import served
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.integration]

@@ -13,7 +13,7 @@ from urllib.request import urlopen
 
 from confluent_kafka import KafkaError, Producer
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin
 from ottla.testing.broker_process import BrokerProcess, free_port
 from tests.integration.token_provider import Provider

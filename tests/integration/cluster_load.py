@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from ottla.testing.history import Outcome, Sent
-from ottla.testing.workload import Workload
+from simulation.checks.guarantees import Outcome, Sent
 from tests.chaos.cluster import wait_healed
 from tests.integration.cluster_requests import DEADLINE_S
+from tests.workload import Workload
 
 
 def load(bootstrap: str, topic: str, *, partitions: int = 3) -> Workload:

@@ -10,9 +10,9 @@ from typing import Final
 import grpc
 
 from ottla.client import Admin
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import ElectionNotNeededError, PreferredLeaderNotAvailableError
 from ottla.model.ids import TopicPartition
-from ottla.record.builder import BatchBuilder
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 
 DEADLINE_S: Final = 30.0

@@ -6,11 +6,11 @@ import socket
 import struct
 from typing import Any, Self
 
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_response
+from ottla.common.wire.frames import read_response_header, write_request_frame
+from ottla.common.wire.schema import Message
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.schema import Message
 
 _SIZE = struct.Struct(">i")
 

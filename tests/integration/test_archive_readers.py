@@ -13,17 +13,17 @@ import pytest
 
 from ottla.client import ConfigChange, ConfigResource, NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
 from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import StorageError
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsTopic,
-)
 from tests.commands import run_ottla
 from tests.integration.group_members import kafka
 from tests.integration.kafka_frames import KafkaConnection

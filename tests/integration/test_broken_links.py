@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.client import Admin, NewTopic, Producer
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
 from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
 from tests.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]

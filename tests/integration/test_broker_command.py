@@ -16,9 +16,9 @@ import pytest
 
 import ottla
 from ottla.cli.server.console_process import MEMORY_BYTES_MIN
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.quorum_voters import remember_voters
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess, free_port, spawn
 from ottla.testing.forked_brokers import launch

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.polling import until

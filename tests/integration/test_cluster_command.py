@@ -16,11 +16,11 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.cli.tools.certs_create import create_certificates
+from ottla.cli.certs.create import create_certificates
 from ottla.client import Admin, Consumer, NewTopic, Producer
 from ottla.client.settings import ConnectionOptions
+from ottla.common.security.tls import channel_credentials
 from ottla.model.errors import ClusterAuthorizationError
-from ottla.security.tls import channel_credentials
 from ottla.v1 import (
     controller_pb2,
     controller_pb2_grpc,

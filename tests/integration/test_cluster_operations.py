@@ -15,9 +15,9 @@ import pytest
 from ottla.client import Admin
 from ottla.model.errors import OttlaError
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.workload import Workload
 from tests import polling
 from tests.commands import run_ottla
+from tests.workload import Workload
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(90)]
 

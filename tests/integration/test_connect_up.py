@@ -18,10 +18,10 @@ from pathlib import Path
 
 import pytest
 
-from ottla.connect.jars import LOCK, InstalledJars
-from ottla.connect.plugin import plugin_directory
-from ottla.connect.worker import CONNECT_STOP_TIMEOUT_MS
 from ottla.testing.broker_process import free_port
+from ottla.tools.connect.jars import LOCK, InstalledJars
+from ottla.tools.connect.plugin import plugin_directory
+from ottla.tools.connect.worker import CONNECT_STOP_TIMEOUT_MS
 from tests.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from ottla.client.blocking import Producer
-from ottla.connect.worker_client import WorkerClient
 from ottla.model.errors import ProducerFencedError
 from ottla.testing.broker_process import BrokerProcess
+from ottla.tools.connect.worker_client import WorkerClient
 from tests.connect.fake_worker import FakeWorker
 from tests.integration.test_console import Browser
 

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from ottla.connect.worker_client import WorkerClient
 from ottla.testing.broker_process import BrokerProcess
+from ottla.tools.connect.worker_client import WorkerClient
 from tests.integration.test_console import Browser
 from tests.polling import wait_until
 from tests.streams.conftest import connect  # noqa: F401 -- a fixture

@@ -16,11 +16,11 @@ from compat.verdict import NotAvailableError
 from ottla.client import Admin
 from ottla.cluster.quorum.degradation.demoter import DEMOTED
 from ottla.controller.degradation import REPORTS_KEPT, SUSPECT_MAX_MS
-from ottla.testing.workload import Workload
 from ottla.v1.cluster_pb2 import GetMetadataRequest
 from ottla.v1.cluster_pb2_grpc import ClusterStub
 from tests.integration.cluster_load import account_is_clean, acknowledging, healed
 from tests.polling import until
+from tests.workload import Workload
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(150)]
 

@@ -15,15 +15,15 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.schema import Field, Message
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.administration import ConfigResource
 from ottla.model.ids import TopicPartition
 from ottla.model.image import QuotaEntity
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.api_versions import ApiVersionsRequest
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.schema import Field, Message
 from tests.batches import batch
 from tests.integration.kafka_frames import KafkaConnection
 
@@ -181,7 +181,7 @@ def error_codes(message: Any) -> set[int]:
 def ask_with_everything(private: Private, key: ApiKey, version: int) -> set[int] | str:
     """Send a request; return the error codes in the answer, or what became of the connection."""
     api = APIS[key]
-    module = importlib.import_module(f"ottla.wire.messages.{api.module}")
+    module = importlib.import_module(f"ottla.common.wire.messages.{api.module}")
     request = filled(getattr(module, f"{api.name}Request"), private)
     with KafkaConnection(private.broker) as connection:
         try:

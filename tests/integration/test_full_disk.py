@@ -16,8 +16,8 @@ import pytest
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.client.errors import DeliveryTimeoutError
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import OttlaError
-from ottla.record.builder import BatchBuilder
 from ottla.testing.broker_process import BrokerDidNotStartError, BrokerProcess
 from ottla.v1 import log_pb2, log_pb2_grpc, types_pb2
 from tests.integration.small_disk import SmallDisk

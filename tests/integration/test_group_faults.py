@@ -21,21 +21,21 @@ from compat.group_survival.faults import (
     restart_brokers,
 )
 from compat.group_survival.trial import SETTINGS, Trial
-from ottla.config.addresses import Address
-from ottla.model.errors import CoordinatorNotAvailableError, NotCoordinatorError
-from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.cluster_queries import ask
-from ottla.testing.sandbox import OttlaBroker, OttlaCluster
-from ottla.wire.messages.offset_commit import (
+from ottla.common.config.addresses import Address
+from ottla.common.wire.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from ottla.wire.messages.offset_fetch import (
+from ottla.common.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
 )
+from ottla.model.errors import CoordinatorNotAvailableError, NotCoordinatorError
+from ottla.testing.cluster_processes import ClusterProcesses
+from ottla.testing.cluster_queries import ask
+from ottla.testing.sandbox import OttlaBroker, OttlaCluster
 from tests.polling import wait_until
 
 pytestmark = [

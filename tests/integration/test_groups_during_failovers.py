@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
 from ottla.client.blocking import Admin
-from ottla.config.addresses import parse_address
+from ottla.common.config.addresses import parse_address
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.testing.cluster_processes import ClusterProcesses

@@ -21,13 +21,13 @@ from typing import Any, Self
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_response
+from ottla.common.wire.frames import read_response_header, write_request_frame
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest
+from ottla.common.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.schema import Message
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.messages.api_versions import ApiVersionsRequest
-from ottla.wire.messages.metadata import MetadataRequest
-from ottla.wire.schema import Message
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults]
 

@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.pending_logins import CONNECTION_BYTES
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.pending_logins import CONNECTION_BYTES
 from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.commands import run_ottla

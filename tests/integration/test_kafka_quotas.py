@@ -12,15 +12,15 @@ from confluent_kafka import Message as Received
 
 from ottla.client.blocking import Consumer as GrpcConsumer
 from ottla.client.blocking import Producer as GrpcProducer
-from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.alter_client_quotas import (
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
     OpData,
     RequestEntityData,
     RequestEntryData,
 )
+from ottla.testing.broker_process import BrokerProcess
 from tests.integration.kafka_frames import KafkaConnection
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(60)]

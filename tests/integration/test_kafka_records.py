@@ -23,17 +23,17 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin
 from ottla.client.blocking import Consumer as OttlaConsumer
 from ottla.client.blocking import Producer as OttlaProducer
-from ottla.record.batch import split_batches
-from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
-from ottla.wire.messages.produce import (
+from ottla.common.record.batch import split_batches
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
+from ottla.testing.broker_process import BrokerProcess
 from tests.batches import TIMESTAMP_MS
 from tests.batches import batch as raw_batch
 from tests.integration.kafka_frames import KafkaConnection

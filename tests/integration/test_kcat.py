@@ -10,11 +10,11 @@ import subprocess
 
 import pytest
 
-from ottla.record.batch import split_batches
-from ottla.record.compression import Codec
+from ottla.common.record.batch import split_batches
+from ottla.common.record.compression import Codec
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tests.integration.kafka_frames import KafkaConnection
 
 pytestmark = [

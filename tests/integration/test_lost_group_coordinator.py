@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from ottla.client.blocking import Admin
-from ottla.config.addresses import parse_address
+from ottla.common.config.addresses import parse_address
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.cluster_queries import ClusterQueries
 

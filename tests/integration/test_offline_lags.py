@@ -9,9 +9,9 @@ import pytest
 
 from ottla.cli.group.lag import partition_rows
 from ottla.client import Admin, NewTopic, Producer, TopicPartition
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
 from ottla.testing.sandbox import OttlaCluster
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
 from tests.integration.test_console import Browser
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(180)]

@@ -18,7 +18,6 @@ from benchmarks.hosts.network import DISK, build_slow_syncs
 from ottla.client import Admin, NewTopic, Producer, TopicPartition
 from ottla.testing.broker_process import spawn
 from ottla.testing.forked_brokers import launch
-from ottla.testing.workload import Workload
 from tests.chaos import applications, transaction_clients
 from tests.chaos.applications import Applications
 from tests.chaos.cluster import HEALED_TIMEOUT_S, controller_of, wait_healed
@@ -28,6 +27,7 @@ from tests.commands import run_ottla
 from tests.integration.cluster_load import account_is_clean, healed, load
 from tests.integration.loop_disk import FILE_SYSTEMS, MIB
 from tests.polling import until
+from tests.workload import Workload
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(300)]
 

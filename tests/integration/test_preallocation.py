@@ -8,7 +8,7 @@ import pytest
 
 from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Producer
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.testing.broker_process import BrokerProcess
 from tests.integration.loop_disk import MIB, LoopDisk
 from tests.polling import wait_until

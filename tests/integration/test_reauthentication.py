@@ -9,11 +9,11 @@ import pytest
 from confluent_kafka import KafkaError, Producer
 
 import ottla.client
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from ottla.common.wire.messages.sasl_handshake import SaslHandshakeRequest
 from ottla.testing.broker_process import BrokerProcess
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.metadata import MetadataRequest
-from ottla.wire.messages.sasl_authenticate import SaslAuthenticateRequest
-from ottla.wire.messages.sasl_handshake import SaslHandshakeRequest
 from tests.integration.closed_broker import (
     PASSWORD,
     ClosedBroker,

@@ -6,9 +6,9 @@ from pathlib import Path
 import grpc
 import pytest
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
-from ottla.security.tls import channel_credentials
+from ottla.common.security.tls import channel_credentials
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 

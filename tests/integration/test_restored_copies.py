@@ -13,9 +13,9 @@ import pytest
 
 from ottla.client.admin.values import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.common.record.batch import split_batches
 from ottla.controller.log_reports import LEADERLESS_WAIT_MAX_MS
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import split_batches
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests import polling
 from tests.commands import run_ottla

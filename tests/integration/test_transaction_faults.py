@@ -1,9 +1,9 @@
 """Transactions count as a whole or not at all, whatever dies: brokers, and programs that send.
 
-Money is moved between accounts in several partitions, as :mod:`ottla.testing.transfers` describes;
-whatever a reader of committed records has seen must be right. And the words of a text are counted
-by programs that read, count and write in transactions; the result must be that of counting them
-here.
+Money is moved between accounts in several partitions, as :mod:`compat.exactly_once.transfers`
+describes; whatever a reader of committed records has seen must be right. And the words of a text
+are counted by programs that read, count and write in transactions; the result must be that of
+counting them here.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from pathlib import Path
 
 import pytest
 
+from compat.exactly_once.transfers import Transfers, acknowledged
 from ottla.client import LATEST, ConsumerRecord, NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.testing import forked_brokers
 from ottla.testing.cluster_processes import ClusterProcesses
-from ottla.testing.history import LAST_READER
-from ottla.testing.transfers import Transfers, acknowledged
+from simulation.checks.guarantees import LAST_READER
 from tests.integration.transactional_program import GROUP, PARTITIONS
 from tests.polling import wait_until
 from tests.repository import ROOT

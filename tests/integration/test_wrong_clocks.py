@@ -10,7 +10,6 @@ import pytest
 from ottla.client import EARLIEST, LATEST, Admin, NewTopic, Producer, TopicPartition
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.forked_brokers import launch
-from ottla.testing.workload import Workload
 from tests.chaos.cluster import wait_healed
 from tests.integration.cluster_load import account_is_clean, acknowledging
 from tests.integration.cluster_requests import have_lead
@@ -18,6 +17,7 @@ from tests.integration.kept_records import FREQUENT_CHECKS, KeptRecords
 from tests.integration.log_checks import wait_for_checks
 from tests.integration.wall_clocks import CACHE_S, DAY_S, HOUR_S, MINUTE_S, YEAR_S
 from tests.polling import until
+from tests.workload import Workload
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults, pytest.mark.timeout(120)]
 

@@ -4,9 +4,9 @@
     python -m tests.integration.transactional_program words CLIENT BOOTSTRAP NAME
 
 ``CLIENT`` is ``ottla`` or ``confluent``, ``NAME`` the transactional id. The bank moves money from
-one account to another, and prints what :mod:`ottla.testing.transfers` wants to know. The other
-program counts the words of lines, as a member of a group. Whatever goes wrong for good ends the
-program, which is then started again.
+one account to another, and prints what :mod:`compat.exactly_once.transfers` wants to know. The
+other program counts the words of lines, as a member of a group. Whatever goes wrong for good ends
+the program, which is then started again.
 """
 
 from __future__ import annotations

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from ottla.config.addresses import Address
-from ottla.kafka.handling import Connection
-from ottla.kafka.metadata.advertised import AddressAdvice, address_for
+from ottla.broker.kafka.handling import Connection
+from ottla.broker.kafka.metadata.advertised import AddressAdvice, address_for
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.logging import Format, configure
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, BrokerListener
-from ottla.runtime.logging import Format, configure
 
 
 def broker(*listeners: BrokerListener, number: int = 0) -> BrokerImage:

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.api_versions import ApiVersionsResponse
-from ottla.wire.messages.catalogue import APIS
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.api_versions import ApiVersionsResponse
+from ottla.common.wire.messages.catalogue import APIS
 from tests.grpc_api.running_broker import RunningBroker
 from tests.kafka.network.servers import Client
 

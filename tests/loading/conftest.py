@@ -8,12 +8,12 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from ottla.connect import loaders
-from ottla.loading.erased_records import topic_id_text
-from ottla.loading.loader import RETRY_S, Loader
-from ottla.loading.messages import Batch, Record, Start, Topic
-from ottla.record.captured_tables import TABLES_TOPIC
+from ottla.common.record.captured_tables import TABLES_TOPIC
 from ottla.testing.broker_process import BrokerProcess
+from ottla.tools.connect import loaders
+from ottla.tools.loading.erased_records import topic_id_text
+from ottla.tools.loading.loader import RETRY_S, Loader
+from ottla.tools.loading.messages import Batch, Record, Start, Topic
 from tests.loading.fake_cluster import FakeCluster
 from tests.repository import ROOT
 

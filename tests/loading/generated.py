@@ -21,8 +21,8 @@ from google.protobuf import timestamp_pb2 as timestamps
 
 from ottla.client.producer.declaring import serialized
 from ottla.client.settings import ProducerSettings
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 
 TEXTS = (
     *("", "ann", "01234", "123", "-0", "1e3", "1.50", " 7", "n", "yes", "true", "null", "NaN"),

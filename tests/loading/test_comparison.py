@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from ottla.loading import destination
-from ottla.loading.comparison import Comparison
-from ottla.loading.shapes import Field, Shape
-from ottla.record.captured_tables import ROW_ID
+from ottla.common.postgresql.shapes import Field, Shape
+from ottla.common.record.captured_tables import ROW_ID
+from ottla.tools.loading import destination
+from ottla.tools.loading.comparison import Comparison
 
 pytestmark = pytest.mark.slow  # needs PostgreSQL
 

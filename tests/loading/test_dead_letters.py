@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.loading.failures import EXCESS_MAX
+from ottla.common.postgresql.failures import EXCESS_MAX
 
 pytestmark = pytest.mark.slow  # needs PostgreSQL
 

@@ -4,7 +4,7 @@ from decimal import Decimal
 
 import pytest
 
-from ottla.loading.exact_values import converter
+from ottla.common.postgresql.exact_values import converter
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
-from ottla.connect.jars import cache_directory
+from ottla.tools.connect.jars import cache_directory
 from tests.advice.elsewhere import User
 from tests.docs.test_tour import reserve_ports
 from tests.docs.test_tutorial import Terminal, is_as_shown
@@ -244,7 +244,7 @@ def test_loader_is_failing_if_most_records_fail_until_it_is_resumed(reader):
     until_listed(reader, "events\tsink\tfailing")
 
     user, said = User(reader.run), reader.run("ottla connect list")
-    assert "sets aside the" in user.follow("loading/topic_copy.py", "connect resume", said)
+    assert "sets aside the" in user.follow("tools/loading/topic_copy.py", "connect resume", said)
     until_listed(reader, "events\tsink\trunning\t1\twarning: it has 38 dead letters")
     reader.warehouse.execute("ALTER TABLE notes DROP CONSTRAINT few")
 

@@ -6,10 +6,10 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from ottla.connect.loaders import REGISTRY
-from ottla.loading.decoding import Decoder
-from ottla.loading.messages import Record, Start
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.tools.connect.loaders import REGISTRY
+from ottla.tools.loading.decoding import Decoder
+from ottla.tools.loading.messages import Record, Start
 
 KAFKA = {"sasl.jaas.config": r'a.ScramLoginModule required username="connect" password="a\"b";'}
 RECORD = Record("t", 0, 0, 0, None, prefix_of(1) + b"\2", {})

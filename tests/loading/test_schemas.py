@@ -9,8 +9,8 @@ from decimal import Decimal
 import pytest
 
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)

@@ -4,9 +4,9 @@ import random
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
-from ottla.metrics import counters
-from ottla.metrics.exposition import page
-from ottla.metrics.registry import LATENCY_BUCKETS_SECONDS
+from ottla.common.metrics import counters
+from ottla.common.metrics.exposition import page
+from ottla.common.metrics.registry import LATENCY_BUCKETS_SECONDS
 
 
 def filled(registry, counter_class, gauge_class, histogram_class):

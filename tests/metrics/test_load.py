@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from ottla.metrics.exposition import page
-from ottla.metrics.load import LoadMeter, ThreadTimes
-from ottla.metrics.registry import BrokerMetrics
+from ottla.common.metrics.exposition import page
+from ottla.common.metrics.load import LoadMeter, ThreadTimes
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.runtime.scheduler import Scheduler, Work, work_for
 from ottla.model.load import NOT_LOGGED_IN, BrokerLoad, ClientCost, applications_of
-from ottla.runtime.scheduler import Scheduler, Work, work_for
 
 
 class Loop:

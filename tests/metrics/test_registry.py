@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from ottla.metrics.registry import OK, BrokerMetrics
-from ottla.metrics.samples import (
+from ottla.common.metrics.registry import OK, BrokerMetrics
+from ottla.common.metrics.samples import (
     BrokerSample,
     DirectorySample,
     GroupLagSample,

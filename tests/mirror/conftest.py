@@ -6,11 +6,11 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from ottla.cli.main import run
-from ottla.mirror.promotion import promote
-from ottla.mirror.running import Mirror
-from ottla.mirror.settings import Selection
-from ottla.mirror.survey import survey
-from ottla.mirror.target import Target
+from ottla.tools.mirror.promotion import promote
+from ottla.tools.mirror.running import Mirror
+from ottla.tools.mirror.settings import Selection
+from ottla.tools.mirror.survey import survey
+from ottla.tools.mirror.target import Target
 from tests.backup.world import World
 from tests.mirror.fake_source import FakeSource
 from tests.polling import until

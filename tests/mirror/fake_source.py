@@ -4,8 +4,13 @@ import asyncio
 from uuid import uuid4
 
 from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.mirror.errors import SourceUnavailableError
-from ottla.mirror.source import (
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.records import iterate_records
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
+from ottla.tools.mirror.errors import SourceUnavailableError
+from ottla.tools.mirror.source import (
     Aborted,
     Bounds,
     Fetched,
@@ -14,11 +19,6 @@ from ottla.mirror.source import (
     SourceSetting,
     SourceTopic,
 )
-from ottla.model.ids import TopicPartition
-from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.records import iterate_records
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import TIMESTAMP_MS, batch
 
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from ottla.backup.attempt import Attempt
-from ottla.backup.capture import Capture
-from ottla.backup.cut import Cutter
-from ottla.backup.leaders import Leaders
 from ottla.client.admin.lags import lag_of_group
 from ottla.model.ids import TopicPartition
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.tools.backup.attempt import Attempt
+from ottla.tools.backup.capture import Capture
+from ottla.tools.backup.cut import Cutter
+from ottla.tools.backup.leaders import Leaders
+from simulation.machines.disk import SimulatedDisk
 from tests.backup.world import store_on, unreported
 
 

@@ -4,12 +4,12 @@ import random
 
 import pytest
 
-from ottla.mirror.batches import continuation
-from ottla.mirror.origin import Stop
+from ottla.common.record.batch import MAGIC_POSITION, crc_matches
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
-from ottla.record.batch import MAGIC_POSITION, crc_matches
-from ottla.record.records import iterate_records
+from ottla.tools.mirror.batches import continuation
+from ottla.tools.mirror.origin import Stop
 from tests.mirror.fake_source import Log
 
 

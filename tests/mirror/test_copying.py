@@ -5,15 +5,15 @@ import re
 
 import pytest
 
-from ottla.mirror.copier import FETCH_BYTES_MAX
-from ottla.mirror.group_status import GroupState
-from ottla.mirror.groups import OffsetCopier
-from ottla.mirror.origin import Stop
-from ottla.mirror.settings import Selection
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
+from ottla.tools.mirror.copier import FETCH_BYTES_MAX
+from ottla.tools.mirror.group_status import GroupState
+from ottla.tools.mirror.groups import OffsetCopier
+from ottla.tools.mirror.origin import Stop
+from ottla.tools.mirror.settings import Selection
 from tests.mirror.fake_source import FakeSource
 from tests.polling import until
 

@@ -6,9 +6,9 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.mirror.origin import Origin, Stop, stop_at
-from ottla.mirror.settings import Selection, settings_of_copy
-from ottla.mirror.source import Bounds, SourceSetting
+from ottla.tools.mirror.origin import Origin, Stop, stop_at
+from ottla.tools.mirror.settings import Selection, settings_of_copy
+from ottla.tools.mirror.source import Bounds, SourceSetting
 
 AFTER, BEFORE, DIFFERENCE = (
     f"message.timestamp.{each}.max.ms" for each in ("after", "before", "difference")

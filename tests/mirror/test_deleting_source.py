@@ -5,11 +5,11 @@ import json
 import pytest
 
 from ottla.client.admin.lags import lag_of_group
-from ottla.mirror.following import DELETED_UNCOPIED
-from ottla.mirror.target import Target
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
+from ottla.tools.mirror.following import DELETED_UNCOPIED
+from ottla.tools.mirror.target import Target
 from tests.polling import until
 
 WEB = TopicPartition("web", 0)

@@ -1,8 +1,8 @@
 """A mirror continues after an erasure from its copy, and does not copy those records again."""
 
-from ottla.backup.erasures import current_image, put_erasures
 from ottla.cli.erase.status import locations_of, reports_of
-from ottla.mirror.target import Target
+from ottla.tools.backup.erasures import current_image, put_erasures
+from ottla.tools.mirror.target import Target
 
 
 async def test_mirror_continues_after_an_erasure_from_its_copy(move):

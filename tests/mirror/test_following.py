@@ -6,17 +6,17 @@ from uuid import uuid4
 
 import pytest
 
-from ottla.mirror.copier import Cursor
-from ottla.mirror.following import COMPLETE_SAVE_MIN_MS, Followed
-from ottla.mirror.groups import OffsetCopier
-from ottla.mirror.origin import Origin
-from ottla.mirror.settings import settings_of_copy
-from ottla.mirror.source import Bounds, Place, SourceSetting
-from ottla.mirror.status import MISSING_AT_SOURCE
-from ottla.mirror.target import Copy
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.tools.mirror.copier import Cursor
+from ottla.tools.mirror.following import COMPLETE_SAVE_MIN_MS, Followed
+from ottla.tools.mirror.groups import OffsetCopier
+from ottla.tools.mirror.origin import Origin
+from ottla.tools.mirror.settings import settings_of_copy
+from ottla.tools.mirror.source import Bounds, Place, SourceSetting
+from ottla.tools.mirror.status import MISSING_AT_SOURCE
+from ottla.tools.mirror.target import Copy
 from tests.mirror.fake_source import FakeSource
 from tests.polling import until
 

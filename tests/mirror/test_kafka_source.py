@@ -9,16 +9,16 @@ import pytest
 
 from ottla.cli.main import run
 from ottla.client import Consumer
-from ottla.config.addresses import Address
-from ottla.mirror.errors import SourceUnavailableError
-from ottla.mirror.kafka.properties import Access, Login
-from ottla.mirror.kafka.source import KafkaSource
-from ottla.mirror.leftovers import leftovers
-from ottla.mirror.source import Bounds, SourceSetting
+from ottla.common.config.addresses import Address
 from ottla.model.errors import AuthenticationError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
+from ottla.tools.mirror.errors import SourceUnavailableError
+from ottla.tools.mirror.kafka.properties import Access, Login
+from ottla.tools.mirror.kafka.source import KafkaSource
+from ottla.tools.mirror.leftovers import leftovers
+from ottla.tools.mirror.source import Bounds, SourceSetting
 from tests.polling import until
 
 WEB = TopicPartition("web", 0)

@@ -9,14 +9,14 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from ottla.mirror.kafka.connection import log_in_with_scram
-from ottla.mirror.kafka.keystores import read_store
-from ottla.mirror.kafka.properties import Login, parse_servers, read_access
+from ottla.common.security.certificates import Authority
+from ottla.common.security.passwords import Passwords, credential_for
+from ottla.common.security.scram import ScramExchange
 from ottla.model.errors import AuthenticationError, InvalidConfigError
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.certificates import Authority
-from ottla.security.passwords import Passwords, credential_for
-from ottla.security.scram import ScramExchange
+from ottla.tools.mirror.kafka.connection import log_in_with_scram
+from ottla.tools.mirror.kafka.keystores import read_store
+from ottla.tools.mirror.kafka.properties import Login, parse_servers, read_access
 
 AUTHORITY = Authority.create("source", days=1)
 CLIENT = AUTHORITY.issue("mirror", days=1)

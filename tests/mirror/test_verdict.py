@@ -5,20 +5,20 @@ import shlex
 
 import pytest
 
-from ottla.backup.restore_topic import complete
 from ottla.client import Consumer
 from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.mirror.errors import MirrorError, PartialOffsetsError
-from ottla.mirror.group_status import GroupState, GroupStatus
-from ottla.mirror.groups import OffsetCopier
-from ottla.mirror.origin import Options
-from ottla.mirror.preflight import preflight
-from ottla.mirror.settings import Selection
-from ottla.mirror.source import ShareProgress
-from ottla.mirror.survey import survey
 from ottla.model.ids import TopicPartition
 from ottla.model.mirroring import UNKNOWN_MOVE
 from ottla.model.replacing import replace
+from ottla.tools.backup.restore_topic import complete
+from ottla.tools.mirror.errors import MirrorError, PartialOffsetsError
+from ottla.tools.mirror.group_status import GroupState, GroupStatus
+from ottla.tools.mirror.groups import OffsetCopier
+from ottla.tools.mirror.origin import Options
+from ottla.tools.mirror.preflight import preflight
+from ottla.tools.mirror.settings import Selection
+from ottla.tools.mirror.source import ShareProgress
+from ottla.tools.mirror.survey import survey
 from tests.polling import until
 
 WEB = TopicPartition("web", 0)

@@ -9,8 +9,8 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import ElectionNotNeededError
-from ottla.record.batch import split_batches
 from tests.integration.test_restored_copies import (
     WEB,
     cut_last_batches,

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 from prometheus_client import CollectorRegistry, start_http_server
 
-from ottla.connect.metrics import ConnectMetrics
+from ottla.tools.connect.metrics import ConnectMetrics
 from tests.connect.fake_worker import FakeWorker
 from tests.monitoring.prometheus import dashboard_queries
 

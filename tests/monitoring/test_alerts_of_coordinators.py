@@ -4,9 +4,9 @@ import pytest
 
 from ottla.client import NewTopic, OffsetAndMetadata, TopicPartition
 from ottla.client.blocking import Admin
-from ottla.health.coordinator_checks import MEMORY_RATIO_WARNING
+from ottla.common.runtime.memory import memory_limit_bytes
 from ottla.model.limits import MIB
-from ottla.runtime.memory import memory_limit_bytes
+from ottla.tools.health.coordinator_checks import MEMORY_RATIO_WARNING
 from tests.commands import run_ottla
 from tests.monitoring.brokers import broker_of
 

@@ -9,7 +9,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 
-from ottla.wire.api_keys import ApiKey
+from ottla.common.wire.api_keys import ApiKey
 from tests.commands import run_ottla
 from tests.monitoring.brokers import broker_of
 

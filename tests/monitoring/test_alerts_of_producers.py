@@ -4,9 +4,9 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
+from ottla.common.runtime.memory import memory_limit_bytes
 from ottla.model.limits import MIB
 from ottla.model.memory_budget import MemoryBudget
-from ottla.runtime.memory import memory_limit_bytes
 from ottla.storage.log.producer_budget import ProducerBudget
 from tests.commands import run_ottla
 from tests.monitoring.brokers import broker_of

@@ -20,10 +20,10 @@ CLUSTER = [
 ACCESS = ["tests/security/test_*.py", "tests/access/test_*.py", "tests/console/test_*.py"]
 # The steps of "The write path" in ARCHITECTURE.md.
 WRITE_PATH = [
-    "ottla/kafka/data/produce.py",
+    "ottla/broker/kafka/data/produce.py",
     "ottla/cluster/serving/services/produce.py",
     "ottla/cluster/serving/services/batch_preparation.py",
-    "ottla/record/validation.py",
+    "ottla/common/record/validation.py",
     "ottla/storage/log/appending.py",
     "ottla/storage/log/durability.py",
     "ottla/storage/journal/*.py",
@@ -75,7 +75,7 @@ PACKAGES = {
         with_slow_tests=True,
     ),
     "security": Package(
-        ["ottla/security/*.py"],
+        ["ottla/common/security/*.py"],
         [
             *ACCESS,
             "tests/cli/test_certs*.py",
@@ -86,7 +86,7 @@ PACKAGES = {
     ),
     "backup": Package(
         [
-            "ottla/backup/*.py",
+            "ottla/tools/backup/*.py",
             "ottla/cluster/serving/services/backups.py",
         ],
         [
@@ -113,7 +113,7 @@ PACKAGES = {
         with_slow_tests=True,
     ),
     "delivery": Package(
-        ["ottla/delivery/*.py", "ottla/cluster/coordination/delivery/*.py"],
+        ["ottla/coordinator/delivery/*.py", "ottla/cluster/coordination/delivery/*.py"],
         [
             "tests/delivery/test_*.py",
             "tests/cluster/coordination/delivery/test_*.py",
@@ -127,7 +127,7 @@ PACKAGES = {
         with_slow_tests=True,
     ),
     "values": Package(
-        ["ottla/schemas/codec/*.py"],
+        ["ottla/common/schemas/codec/*.py"],
         [
             "tests/values/test_*.py",
             "tests/schemas/codec/test_*.py",
@@ -187,7 +187,7 @@ PACKAGES = {
             "tests/controller/test_mover.py",
         ],
     ),
-    "mirror": Package(["ottla/mirror/*.py"], ["tests/mirror/test_*.py"]),
+    "mirror": Package(["ottla/tools/mirror/*.py"], ["tests/mirror/test_*.py"]),
     "groups": Package(
         [
             "ottla/coordinator/mixed/*.py",
@@ -223,7 +223,7 @@ PACKAGES = {
         ],
     ),
     "scheduler": Package(
-        ["ottla/runtime/scheduler.py", "ottla/runtime/fair_queue.py"],
+        ["ottla/common/runtime/scheduler.py", "ottla/common/runtime/fair_queue.py"],
         ["tests/runtime/test_scheduler.py", "tests/runtime/test_fair_queue.py"],
     ),
 }

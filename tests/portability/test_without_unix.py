@@ -31,7 +31,7 @@ def run(program, *arguments, directory=None, first=""):
 @pytest.mark.slow
 def test_every_module_of_the_client_and_its_commands_loads():
     unix_only = ("server", "archive", "backup", "erase", "mirror")
-    unix_only += ("tools.log", "tools.simulate", "connect.up")
+    unix_only += ("log.commands", "connect.up")
     on_servers = ("admission", "backup_service", "checks", "converge", "install", "machine")
     on_servers += ("membership", "running", "start_checks", "waiting")
     unix_only += tuple(f"deployment.{each}" for each in on_servers)
@@ -55,7 +55,6 @@ def test_commands_that_need_unix_say_so():
         "erase",
         "mirror",
         "log",
-        "simulate",
         "connect up",
     )
 

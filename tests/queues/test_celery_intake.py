@@ -11,7 +11,7 @@ from ottla.celery._internal.intake import Intake
 from ottla.client import ConsumerRecord
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Origin, released
 from ottla.model.ids import TopicPartition
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.virtual_time import in_virtual_time
 
 

@@ -9,7 +9,7 @@ from celery import chord
 
 from ottla.client import OffsetRange, TopicSelection
 from ottla.client.blocking import Admin, Consumer
-from ottla.erasing.fields import fields_of, plain_content
+from ottla.common.erasing.fields import fields_of, plain_content
 from tests.polling import wait_until
 from tests.queues.celery_site import Site
 from tests.queues.test_django import Project, framework

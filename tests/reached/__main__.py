@@ -20,7 +20,7 @@ from pathlib import Path
 from tests.repository import ROOT
 
 DATA = ROOT / "build" / "reached"
-GENERATED = ("ottla/v1/", "ottla/wire/messages/")
+GENERATED = ("ottla/v1/", "ottla/common/wire/messages/")
 HOOK = "_ottla_reached"
 
 

@@ -8,9 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
-from ottla.model.replacing import replace
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     CHECKED_FROM,
     HEADER_BYTES,
     BatchHeader,
@@ -23,9 +21,11 @@ from ottla.record.batch import (
     with_header,
     with_log_append_time,
 )
-from ottla.record.checksum import crc32c
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
+from ottla.common.record.checksum import crc32c
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
+from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
+from ottla.model.replacing import replace
 from tests.batches import batch as raw_batch
 
 # One record, null key, value "x", timestamp 5; as aiokafka 0.14 builds it.

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ottla.common.record.batch import HEADER_BYTES, RecordBatch, crc_matches
+from ottla.common.record.builder import BatchBuilder, Headers, size_upper_bound
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import Record, iterate_records
 from ottla.model.errors import InvalidTimestampError, MessageTooLargeError
 from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX
-from ottla.record.batch import HEADER_BYTES, RecordBatch, crc_matches
-from ottla.record.builder import BatchBuilder, Headers, size_upper_bound
-from ottla.record.compression import Codec
-from ottla.record.records import Record, iterate_records
 
 Content = tuple[bytes | None, bytes | None, Headers, int]
 

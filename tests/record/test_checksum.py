@@ -7,7 +7,7 @@ from random import Random
 import crc32c as released
 import pytest
 
-from ottla.record.checksum import crc32c
+from ottla.common.record.checksum import crc32c
 
 # Around the sizes at which a library changes its method.
 SIZES = sorted({*range(300), *(2**power + off for power in range(9, 22) for off in (-1, 0, 1))})

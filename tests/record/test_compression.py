@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ottla.common.record.compression import Codec, compress, decompress
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import MIB
-from ottla.record.compression import Codec, compress, decompress
 
 COMPRESSING = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"user=%d action=view page=/a/%d\n" % (i % 97, i % 13) for i in range(5000))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.record.declared_types import declared_types, types_header
+from ottla.common.record.declared_types import declared_types, types_header
 
 
 def test_header_is_json_without_spaces():

@@ -6,10 +6,10 @@ import json
 
 import pytest
 
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.filters import RecordFilter
-from ottla.record.records import Record, record_bytes
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.filters import RecordFilter
+from ottla.common.record.records import Record, record_bytes
 
 ORDER = {
     "customer": {"id": 17, "name": "Größe & Co"},

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.record.key_evidence import form_of, hash_of
-from ottla.record.key_hash import crc32_partition, partition_for_key
+from ottla.common.record.key_evidence import form_of, hash_of
+from ottla.common.record.key_hash import crc32_partition, partition_for_key
 
 KEYS = [b"key %d" % number for number in range(40)]
 

@@ -4,11 +4,11 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.record.key_placement import key_rejection
+from ottla.common.record.scheduled_records import Payload
 from ottla.coordinator.scheduling.records import Target
 from ottla.model.keys import KEY_BYTES_MAX
-from ottla.record.key_hash import partition_for_key
-from ottla.record.key_placement import key_rejection
-from ottla.record.scheduled_records import Payload
 
 RIGHT = partition_for_key(b"a", 2)
 

@@ -6,11 +6,11 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.keys import latest_timestamp_delta, read_pairs, record_ends, scan_keys
+from ottla.common.record.records import iterate_records, record_bytes
 from ottla.model.errors import InvalidRecordError
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.keys import latest_timestamp_delta, read_pairs, record_ends, scan_keys
-from ottla.record.records import iterate_records, record_bytes
 from tests.seeds import seeds
 
 

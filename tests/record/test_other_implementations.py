@@ -20,16 +20,16 @@ from hypothesis import strategies as st
 from kafka.record.default_records import DefaultRecordBatchBuilder as KafkaPythonBuilder
 from kafka.record.memory_records import MemoryRecords as KafkaPythonMemoryRecords
 
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     RecordBatch,
     crc_matches,
     restamped,
     split_batches,
     with_log_append_time,
 )
-from ottla.record.builder import BatchBuilder, Headers
-from ottla.record.compression import Codec
-from ottla.record.records import Record, iterate_records
+from ottla.common.record.builder import BatchBuilder, Headers
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import Record, iterate_records
 
 Content = tuple[bytes | None, bytes | None, Headers, int]
 Build = Callable[[Codec, Sequence[Content], int], bytes]

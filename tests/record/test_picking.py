@@ -2,12 +2,12 @@
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.keys import record_ends
+from ottla.common.record.records import iterate_records, picking_records, record_bytes
+from ottla.common.record.rewriting import with_records
+from ottla.common.runtime.scheduler import in_slices
 from ottla.model.errors import InvalidRecordError
-from ottla.record.batch import RecordBatch
-from ottla.record.keys import record_ends
-from ottla.record.records import iterate_records, picking_records, record_bytes
-from ottla.record.rewriting import with_records
-from ottla.runtime.scheduler import in_slices
 from tests.batches import batch
 
 WHOLE = RecordBatch.at(batch(b"0", bytes(200), None, b"3", key=b"k", headers=[("h", b"v")]))

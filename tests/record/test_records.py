@@ -9,6 +9,25 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ottla.common.record.batch import (
+    CHECKED_FROM,
+    BatchHeader,
+    RecordBatch,
+    TimestampType,
+    split_batches,
+    with_header,
+)
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.checksum import crc32c
+from ottla.common.record.compression import Codec, compress
+from ottla.common.record.records import (
+    HEADERS_PER_RECORD_MAX,
+    Record,
+    iterate_records,
+    record_bytes,
+)
+from ottla.common.record.validation import AppendRules, check_client_batch, checked_records
+from ottla.common.record.varint import encode
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -17,20 +36,6 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import KIB, MIB, RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import (
-    CHECKED_FROM,
-    BatchHeader,
-    RecordBatch,
-    TimestampType,
-    split_batches,
-    with_header,
-)
-from ottla.record.builder import BatchBuilder
-from ottla.record.checksum import crc32c
-from ottla.record.compression import Codec, compress
-from ottla.record.records import HEADERS_PER_RECORD_MAX, Record, iterate_records, record_bytes
-from ottla.record.validation import AppendRules, check_client_batch, checked_records
-from ottla.record.varint import encode
 
 DAMAGE = (CorruptMessageError, InvalidRecordError)
 CRC_POSITION = 17

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ottla.common.record.schedule_headers import Cancellation, parse_request
 from ottla.model.errors import InvalidRecordError
-from ottla.record.schedule_headers import Cancellation, parse_request
 
 NOW_MS = 1_800_000_000_000  # 2027-01-15T08:00:00Z
 

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.console.text import excerpt
-from ottla.record.filters import RecordFilter
-from ottla.record.records import Record
-from ottla.record.text_search import finder_of
+from ottla.common.record.filters import RecordFilter
+from ottla.common.record.records import Record
+from ottla.common.record.text_search import finder_of
+from ottla.tools.console.text import excerpt
 
 LETTERS = st.sampled_from('ab/&"\\\n+öÖ€😀')
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.trace_context import TraceSearch
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.trace_context import TraceSearch
 
 
 def parent(number: int, flags: int = 1) -> bytes:

@@ -4,6 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, TimestampType, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.validation import (
+    AppendRules,
+    check_client_batch,
+    checked_records,
+    need_records,
+)
+from ottla.common.record.varint import encode
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -14,16 +24,6 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, TimestampType, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.validation import (
-    AppendRules,
-    check_client_batch,
-    checked_records,
-    need_records,
-)
-from ottla.record.varint import encode
 from tests.batches import batch as raw_batch
 
 NOW_MS = 1_700_000_000_000

@@ -2,6 +2,15 @@
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.validation import (
+    check_batch_size,
+    check_client_batch,
+    checked_records,
+    need_records,
+)
+from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidTimestampError,
@@ -10,15 +19,6 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.validation import (
-    check_batch_size,
-    check_client_batch,
-    checked_records,
-    need_records,
-)
-from ottla.schemas.required_ids import UnknownSchemaIdError
 from tests.record.test_validation import HOUR_MS, NOW_MS, batch, rules, stamped
 
 

@@ -4,17 +4,17 @@ from functools import cache
 
 import pytest
 
-from ottla.model.errors import InvalidRecordError, InvalidTimestampError
-from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import RecordBatch, TimestampType
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.validation import (
+from ottla.common.record.batch import RecordBatch, TimestampType
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.validation import (
     RECORDS_BLAMED_MAX,
     check_client_batch,
     checked_records,
     need_records,
 )
+from ottla.model.errors import InvalidRecordError, InvalidTimestampError
+from ottla.model.ids import NO_TIMESTAMP_MS
 from tests.record.test_validation import HOUR_MS, NOW_MS, batch, rules, stamped
 
 

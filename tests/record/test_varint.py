@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.model.errors import InvalidRecordError
-from ottla.record.varint import (
+from ottla.common.record.varint import (
     ONE_BYTE_DECODED,
     SMALL_ENCODED,
     encode,
     read_varint,
     read_varlong,
 )
+from ottla.model.errors import InvalidRecordError
 
 INT32 = st.integers(-(2**31), 2**31 - 1)
 INT64 = st.integers(-(2**63), 2**63 - 1)

@@ -10,9 +10,9 @@ from contextlib import asynccontextmanager
 
 from ottla.broker.lifecycle import Broker
 from ottla.client import Admin
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.schemas.checks import compare, identify, serialize
 from ottla.model.replacing import replace
-from ottla.schemas.checks import compare, identify, serialize
 from tests.cluster.world import SlowDisk
 from tests.http.clients import request
 from tests.http_api.served import SETTINGS

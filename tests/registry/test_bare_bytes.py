@@ -9,8 +9,8 @@ import pytest_asyncio
 from ottla.client import Producer
 from ottla.client.admin.key_sample import recent_record
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.schemas.checks import identify
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.checks import identify
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.registry.served import unique
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

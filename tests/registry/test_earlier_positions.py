@@ -11,10 +11,10 @@ from ottla.client import Consumer, Producer
 from ottla.client.schemas.copy_plan import plan_copy
 from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.common.schemas import checks
+from ottla.common.schemas.model import Identity
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
-from ottla.schemas import checks
-from ottla.schemas.model import Identity
 from tests.registry.served import BrokerWithoutProcesses, InProcessSchemaChecker, served
 from tests.schemas.formats import protobuf
 

@@ -4,12 +4,12 @@ import socket
 
 import pytest
 
+from ottla.broker.http.port.server import HttpServer
 from ottla.broker.registry_port import listen_for_registry, registry_urls
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.config.entrances import http_needs_login
-from ottla.http.server import HttpServer
-from ottla.metrics.registry import BrokerMetrics
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.entrances import http_needs_login
+from ottla.common.metrics.registry import BrokerMetrics
 from tests.cluster.world import SlowDisk
 from tests.http.clients import request
 from tests.registry.served import avro, served

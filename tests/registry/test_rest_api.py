@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-from ottla.http_api.registry.messages import BODY_BYTES_MAX
+from ottla.broker.http.api.registry.messages import BODY_BYTES_MAX
 from tests.registry.served import avro, unique
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

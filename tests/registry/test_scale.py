@@ -97,6 +97,6 @@ def test_broker_imports_no_part_of_an_unused_registry():
         "jsonschema",
         "grpc_tools.",
         "ottla.cluster.serving.schemas",
-        "ottla.http_api",
+        "ottla.broker.http.api",
     )
     assert [name for name in loaded if name.startswith(unused)] == []

@@ -3,9 +3,9 @@
 import json
 
 from ottla.client import Consumer, Producer
-from ottla.record.key_hash import crc32_partition, partition_for_key
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.record.key_hash import crc32_partition, partition_for_key
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 from tests.rules.rule import Differs, Rejected, rule
 
 COMPACTED = {"cleanup.policy": "compact"}

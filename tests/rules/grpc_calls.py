@@ -3,9 +3,9 @@
 import grpc
 from google.protobuf.message import Message
 
+from ottla.common.security.passwords import credential_for
 from ottla.model.acls import Operation, ResourceType
 from ottla.model.users import ScramMechanism
-from ottla.security.passwords import credential_for
 from tests.access.grpc_rows import open_call
 from tests.access.secured_broker import PASSWORD, USER
 from tests.rules.interface import Interface, RejectedError

@@ -3,10 +3,10 @@
 import time
 
 from compat.rights.messages import filled, leaves
+from ottla.common.wire.messages.alter_user_scram_credentials import ScramCredentialDeletion
+from ottla.common.wire.messages.create_topics import CreatableTopicConfig
+from ottla.common.wire.messages.incremental_alter_configs import AlterableConfig
 from ottla.model.users import ScramMechanism
-from ottla.wire.messages.alter_user_scram_credentials import ScramCredentialDeletion
-from ottla.wire.messages.create_topics import CreatableTopicConfig
-from ottla.wire.messages.incremental_alter_configs import AlterableConfig
 from tests.access.kafka_rows import request_class
 from tests.access.secured_broker import exchange
 from tests.batches import batch

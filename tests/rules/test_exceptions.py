@@ -4,8 +4,8 @@ import pytest
 
 from ottla.client import NewTopic
 from ottla.client.errors import PartialFailureError
-from ottla.config.setting_rules import MIN_INSYNC
-from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.common.config.brokers.setting_rules import MIN_INSYNC
+from ottla.common.config.topic_settings import RESTORE_INCOMPLETE
 from tests.backup.world import World
 from tests.commands import run_ottla
 

@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from ottla.runtime.accepting import Acceptor
+from ottla.common.runtime.accepting import Acceptor
 from tests.events import events  # noqa: F401
 from tests.polling import until
 from tests.runtime.descriptors import without_descriptors

@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from ottla.runtime.bad_blocks import NEAR_BYTES, BadBlocks
-from ottla.runtime.files import BLOCK_BYTES
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.bad_blocks import NEAR_BYTES, BadBlocks
+from ottla.common.runtime.files import BLOCK_BYTES
+from ottla.common.runtime.posix import PosixFileSystem
 
 CONTENT = bytes(range(251)) * 40
 

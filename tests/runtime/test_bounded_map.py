@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import OttlaError
-from ottla.runtime.bounded_map import for_each
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from ottla.runtime.busy_time import measured
+from ottla.common.runtime.busy_time import measured
 
 
 async def test_waits_do_not_count() -> None:

@@ -2,7 +2,7 @@
 
 from msgspec import Struct
 
-from ottla.runtime.cache import (
+from ottla.common.runtime.cache import (
     EXPIRED_PER_PUT_MAX,
     IDLE_MS,
     Cache,

@@ -10,12 +10,12 @@ import sys
 import pytest
 import uvloop
 
-from ottla.runtime.child_process import NICENESS, ChildProcess
+from ottla.common.runtime.child_process import NICENESS, ChildProcess
 from tests import polling
 
 START_WITH_A_FORK_HANDLER = """
 import os, uvloop
-from ottla.runtime.child_process import ChildProcess
+from ottla.common.runtime.child_process import ChildProcess
 
 async def main():
     os.register_at_fork(before=lambda: print("forked"))

@@ -7,7 +7,7 @@ from itertools import count, permutations
 
 import pytest
 
-from ottla.runtime.fair_queue import JOINING_S, POSITIONS_MAX, FairQueue
+from ottla.common.runtime.fair_queue import JOINING_S, POSITIONS_MAX, FairQueue
 
 COST_MAX_S = 0.01
 

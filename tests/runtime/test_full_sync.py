@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from ottla.runtime.posix import sync_fully
+from ottla.common.runtime.posix import sync_fully
 
 CLOSED = 1 << 20
 """Not a descriptor, so ``fsync`` fails with ``EBADF`` if it is called."""

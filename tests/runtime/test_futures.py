@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from ottla.runtime.futures import may_go_unretrieved, shield
+from ottla.common.runtime.futures import may_go_unretrieved, shield
 
 
 async def complaints(make: Callable[[asyncio.Future[None]], object]) -> int:

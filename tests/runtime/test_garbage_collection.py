@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import pytest
 
-from ottla.runtime.garbage_collection import (
+from ottla.common.runtime.garbage_collection import (
     OLD_OBJECTS_MAX,
     REQUEST_GARBAGE_BYTES,
     RequestGarbage,
@@ -24,7 +24,8 @@ pytestmark = pytest.mark.skipif(
 
 BEGIN = """
 import gc, sys
-from ottla.runtime.garbage_collection import PATIENCE_CHECKS, FullCollections, freeze_survivors
+from ottla.common.runtime.garbage_collection import PATIENCE_CHECKS, FullCollections,
+freeze_survivors
 
 class Cycle:
     __slots__ = ("itself",)
@@ -98,7 +99,7 @@ def test_only_a_collector_with_three_generations_passes_the_trial(kind):
 def test_collector_that_fails_the_trial_gets_no_hook_and_no_full_collection():
     program = """
 import asyncio, gc
-from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
+from ottla.common.runtime.garbage_collection import collect_after_growth, freeze_survivors
 
 async def grow():
     task = asyncio.ensure_future(collect_after_growth())

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from ottla.runtime.idle_class import CpuUse, StarvationWatch, StarvedError
+from ottla.common.runtime.idle_class import CpuUse, StarvationWatch, StarvedError
 from tests.virtual_time import in_virtual_time
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.runtime.intervals import beat_after_s
+from ottla.common.runtime.intervals import beat_after_s
 
 
 @pytest.mark.parametrize("began_s", [100.0, 100.2, 100.9])

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ottla.runtime.listening import Place, bind, listen_at, places_of
+from ottla.common.runtime.listening import Place, bind, listen_at, places_of
 
 
 def has_ipv6() -> bool:

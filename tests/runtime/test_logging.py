@@ -10,8 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from ottla.model.ids import TopicPartition
-from ottla.runtime.logging import (
+from ottla.common.runtime.logging import (
     DIAGNOSTICS_PER_EVENT_MAX,
     Event,
     Format,
@@ -19,6 +18,7 @@ from ottla.runtime.logging import (
     configure,
     emit,
 )
+from ottla.model.ids import TopicPartition
 
 RECOVERED = Event("log.recovered", Severity.WARNING)
 STARTED = Event("broker.started")

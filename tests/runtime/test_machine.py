@@ -6,8 +6,8 @@ import os
 import shutil
 from pathlib import Path
 
-from ottla.runtime.machine import describe_machine
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.machine import describe_machine
+from ottla.common.runtime.posix import PosixFileSystem
 
 MEMINFO = """MemTotal:       16000 kB
 MemAvailable:    9000 kB

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.memory import keep_freed_memory, memory_limit_bytes
+from ottla.common.runtime.memory import keep_freed_memory, memory_limit_bytes
 
 FAULTS_OF_A_HUNDRED_BUFFERS = """
 import resource
-from ottla.runtime.memory import keep_freed_memory
+from ottla.common.runtime.memory import keep_freed_memory
 assert keep_freed_memory()
 def faults():
     return resource.getrusage(resource.RUSAGE_SELF).ru_minflt
@@ -40,7 +40,7 @@ def test_a_buffer_that_was_freed_is_used_again_without_page_faults() -> None:
 
 KEPT_AFTER_A_BUFFER_IN_EACH_THREAD = """
 import threading
-from ottla.runtime.memory import keep_freed_memory, memory_used_bytes, return_freed_memory
+from ottla.common.runtime.memory import keep_freed_memory, memory_used_bytes, return_freed_memory
 assert keep_freed_memory()
 used, ended = threading.Semaphore(0), threading.Event()
 def use():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 
-from ottla.runtime.network import default_gateway
+from ottla.common.runtime.network import default_gateway
 
 
 def test_gateway_is_an_address_or_unknown() -> None:

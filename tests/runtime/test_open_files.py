@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.files import File
-from ottla.runtime.open_files import OpenFile, OpenFiles
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.runtime.files import File
+from ottla.common.runtime.open_files import OpenFile, OpenFiles
+from ottla.common.runtime.posix import PosixFileSystem
+from simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 

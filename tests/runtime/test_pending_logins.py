@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
-from ottla.runtime.pending_logins import (
+from ottla.common.runtime.pending_logins import (
     CONNECTION_BYTES,
     LOGIN_GRACE_MS,
     WAITER_BYTES,
     PendingLogins,
 )
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 PLACES = 4
 

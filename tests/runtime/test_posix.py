@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.posix import RECENT_BYTES_MAX, PosixFileSystem, raise_open_files_limit
+from ottla.common.runtime.posix import RECENT_BYTES_MAX, PosixFileSystem, raise_open_files_limit
 
 HOLD_AND_WAIT = """
 import sys
 from pathlib import Path
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.posix import PosixFileSystem
 lock = PosixFileSystem().lock(Path(sys.argv[1]))
 print("held", flush=True)
 sys.stdin.read()

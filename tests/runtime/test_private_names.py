@@ -7,7 +7,7 @@ from importlib.util import find_spec
 
 import pytest
 
-from ottla.runtime.private_names import (
+from ottla.common.runtime.private_names import (
     PRIVATE_NAMES,
     UnsupportedVersionError,
     check_names,

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from ottla.runtime.process_clock import run_program
+from ottla.common.runtime.process_clock import run_program
 
 pytestmark = pytest.mark.integration
 

@@ -8,9 +8,9 @@ import time
 
 import pytest
 
+from ottla.common.runtime.purgatory import Outcome, Purgatory, Waiter
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import NotLeaderOrFollowerError, OttlaError, ThrottlingQuotaExceededError
-from ottla.runtime.purgatory import Outcome, Purgatory, Waiter
-from ottla.runtime.system_clock import SystemClock
 
 
 class HandClock:

@@ -4,7 +4,7 @@ import errno
 
 import pytest
 
-from ottla.runtime.read_only import ReadOnlyFileSystem
+from ottla.common.runtime.read_only import ReadOnlyFileSystem
 
 CHANGES = {
     "create": lambda files, root: files.open(root / "new", create=True),

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.posix import PosixFileSystem
 from tests.runtime.system_calls import ON_LINUX, syncs_and_renames
 
 pytestmark = ON_LINUX

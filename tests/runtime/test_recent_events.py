@@ -6,7 +6,12 @@ import json
 
 import pytest
 
-from ottla.runtime.recent_events import EVENTS_MAX, LINE_CHARACTERS_MAX, WITHHELD, RecentEvents
+from ottla.common.runtime.recent_events import (
+    EVENTS_MAX,
+    LINE_CHARACTERS_MAX,
+    WITHHELD,
+    RecentEvents,
+)
 
 
 def kept(event, error=None, **fields):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ottla.runtime.request_memory import Claim, RequestMemory
+from ottla.common.runtime.request_memory import Claim, RequestMemory
 
 
 class Connections:

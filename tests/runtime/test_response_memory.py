@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
+from ottla.common.runtime.response_memory import Reservation, ResponseMemory
 from ottla.model.errors import ThrottlingQuotaExceededError
-from ottla.runtime.response_memory import Reservation, ResponseMemory
 
 
 async def holding(memory: ResponseMemory, size_bytes: int) -> Reservation:

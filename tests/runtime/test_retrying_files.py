@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.retrying_files import RetryingFileSystem
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.runtime.retrying_files import RetryingFileSystem
+from simulation.machines.disk import SimulatedDisk
 
 ROOT = Path("/data")
 OLD, NEW = ROOT / "old", ROOT / "new"

@@ -11,7 +11,7 @@ from contextlib import suppress
 import pytest
 import uvloop
 
-from ottla.runtime.scheduler import (
+from ottla.common.runtime.scheduler import (
     ALLOWANCES,
     CLIENT,
     COSTED_CLIENTS_MAX,
@@ -28,7 +28,7 @@ from ottla.runtime.scheduler import (
     scheduled,
     turn,
 )
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 MS = 0.001
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from ottla.runtime.sharing import RECENT_KEPT_S, Recent, encoded_once, joined_once
+from ottla.common.runtime.sharing import RECENT_KEPT_S, Recent, encoded_once, joined_once
 from tests.virtual_time import in_virtual_time
 
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from ottla.runtime.tasks import TaskSupervisor
+from ottla.common.runtime.tasks import TaskSupervisor
 
 
 class Fatal:

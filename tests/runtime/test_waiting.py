@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.waiting import wait_for_event
-from ottla.simulation.loop import run_in_virtual_time
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.waiting import wait_for_event
+from simulation.loop import run_in_virtual_time
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import json
 
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.model import Schema, SchemaType
 
 
 def record(name="Order", /, *, references=(), **fields):

@@ -2,8 +2,8 @@
 
 import json
 
-from ottla.schemas import checks
-from ottla.schemas.model import (
+from ottla.common.schemas import checks
+from ottla.common.schemas.model import (
     CompatibilityLevel,
     Reference,
     Schema,

@@ -8,10 +8,10 @@ import pytest
 from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
 from avro.io import BinaryDecoder, BinaryEncoder, DatumReader, DatumWriter
 
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-from ottla.schemas.model import SchemaType
-from ottla.schemas.parsing import parse_avro
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError, SchemaLimitError
+from ottla.common.schemas.model import SchemaType
+from ottla.common.schemas.parsing import parse_avro
 from tests.schemas.formats import avro, fingerprint, problems, record, resolved
 from tests.seeds import seeds
 

@@ -5,9 +5,9 @@ import sys
 
 import pytest
 
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-from ottla.schemas.model import (
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError, SchemaLimitError
+from ottla.common.schemas.model import (
     INCOMPATIBILITIES_MAX,
     SCHEMA_BYTES_MAX,
     CompatibilityLevel,
@@ -129,7 +129,7 @@ def test_deep_schema_is_refused(kind, depth):
 WITHOUT_THE_EXTRA = """
 import sys
 sys.modules.update(dict.fromkeys(["avro", "grpc_tools", "jsonschema", "referencing"]))
-from ottla.schemas import checks, errors, model, parsing
+from ottla.common.schemas import checks, errors, model, parsing
 for kind, parse in zip(model.SchemaType, ["parse_avro", "parse_protobuf", "parse_json"]):
     for function in (checks.identify, getattr(parsing, parse)):
         try:

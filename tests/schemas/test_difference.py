@@ -3,9 +3,9 @@
 import json
 import random
 
+from ottla.common.schemas.difference import differences, readable_lines
+from ottla.common.schemas.model import Reference, Schema, SchemaType
 from ottla.model.json_text import indented
-from ottla.schemas.difference import differences, readable_lines
-from ottla.schemas.model import Reference, Schema, SchemaType
 
 
 def avro(text, *references):

@@ -12,7 +12,7 @@ import pydantic
 import pytest
 
 from ottla.client.schemas import deriving
-from ottla.schemas.model import ResolvedSchema
+from ottla.common.schemas.model import ResolvedSchema
 from tests.schemas.formats import json_schema, problems, proto3
 
 pytestmark = pytest.mark.slow

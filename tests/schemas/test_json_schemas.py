@@ -9,10 +9,10 @@ from typing import Annotated, Literal
 import pydantic
 import pytest
 
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-from ottla.schemas.model import SchemaType
-from ottla.schemas.parsing import parse_json
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError, SchemaLimitError
+from ottla.common.schemas.model import SchemaType
+from ottla.common.schemas.parsing import parse_json
 from tests.schemas.formats import fingerprint, json_schema, problems, resolved
 from tests.seeds import seeds
 

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from ottla.schemas import checks
+from ottla.common.schemas import checks
 from tests.schemas.formats import avro, json_schema, problems, proto3, record
 
 STRING = {"type": "string"}

@@ -6,9 +6,9 @@ import re
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError
 from ottla.model.replacing import replace
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError
 from tests.schemas.formats import fingerprint, problems, proto3, protobuf
 
 NESTED = "message First { string refund = 1; } message Second { string payment = 1; }"

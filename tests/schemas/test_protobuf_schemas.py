@@ -10,9 +10,9 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorP
 from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-from ottla.schemas.parsing import parse_protobuf
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError, SchemaLimitError
+from ottla.common.schemas.parsing import parse_protobuf
 from tests.schemas.formats import fingerprint, problems, proto3, protobuf
 from tests.seeds import seeds
 

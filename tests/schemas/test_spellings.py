@@ -8,11 +8,11 @@ import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.json_validity import DRAFTS, problem_in
-from ottla.schemas.model import SchemaType
-from ottla.schemas.parsing import parse_json
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.json_validity import DRAFTS, problem_in
+from ottla.common.schemas.model import SchemaType
+from ottla.common.schemas.parsing import parse_json
 from tests.schemas.formats import (
     avro,
     fingerprint,

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import grpc
 
-from ottla.config.broker_config import TlsConfig
-from ottla.security.certificate_files import CertificateFiles
+from ottla.common.config.brokers.broker_config import TlsConfig
+from ottla.common.security.certificate_files import CertificateFiles
 
 
 def server_credentials(

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from ottla.common.security.access import AccessRules
 from ottla.model.acls import (
     EVERY,
     EVERY_USER,
@@ -17,7 +18,6 @@ from ottla.model.acls import (
     Resource,
     ResourceType,
 )
-from ottla.security.access import AccessRules
 
 ANN, BEN = "User:ann", "User:ben"
 HOST = "10.0.0.1"

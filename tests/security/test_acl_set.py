@@ -3,9 +3,9 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ottla.common.security.access import AccessRules
 from ottla.model.acl_set import AclSet
 from ottla.model.acls import Acl, AclFilter, Operation, PatternType, Permission, ResourceType
-from ottla.security.access import AccessRules
 
 NAMES = st.sampled_from(["*", "a", "ab", "abc", "b"])
 PRINCIPALS = st.sampled_from(["User:ann", "User:bob", "User:*"])

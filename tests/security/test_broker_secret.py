@@ -4,15 +4,15 @@ import stat
 
 import pytest
 
-from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.config.sources import load_broker_config
-from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
-from ottla.security.broker_secret import (
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.sources import load_broker_config
+from ottla.common.security.broker_secret import (
     BROKER_PROOF_LIFETIME_MS,
     BrokerSecret,
     create_secret_file,
     load_secret,
 )
+from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from tests.runtime.system_calls import ON_LINUX, syncs_and_renames
 
 OLD, NEW = "old-" * 8, "new-" * 8

@@ -13,12 +13,12 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
 from ottla.broker.certificate_watch import CertificateWatch
 from ottla.broker.lifecycle import Broker
-from ottla.config.broker_config import broker_config
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.security.certificate_checks import defects_of, why_untrusted
+from ottla.common.security.certificate_files import CertificateFiles
+from ottla.common.security.tls import channel_credentials
 from ottla.model.errors import InvalidConfigError
-from ottla.runtime.system_clock import SystemClock
-from ottla.security.certificate_checks import defects_of, why_untrusted
-from ottla.security.certificate_files import CertificateFiles
-from ottla.security.tls import channel_credentials
 from tests.cluster.test_certificates import get
 from tests.security.issuing import issue
 

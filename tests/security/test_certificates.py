@@ -13,10 +13,10 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
+from ottla.common.security.certificates import Authority, Credential
+from ottla.common.security.identity import broker_of, common_name
+from ottla.common.security.tls import channel_credentials, peer_credentials
 from ottla.model.errors import InvalidConfigError
-from ottla.security.certificates import Authority, Credential
-from ottla.security.identity import broker_of, common_name
-from ottla.security.tls import channel_credentials, peer_credentials
 from tests.security.server_credentials import server_credentials
 
 HOSTS = ("localhost", "127.0.0.1")

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from ottla.security.certificates import Authority
-from ottla.security.expiry import DAY_MS, CertificateValidity, validities
+from ottla.common.security.certificates import Authority
+from ottla.common.security.expiry import DAY_MS, CertificateValidity, validities
 
 FILE = Path("/c.pem")
 

@@ -2,8 +2,8 @@
 
 import ssl
 
-from ottla.cli.tools.certs_create import make_certificates
-from ottla.security.tls import grpc_context
+from ottla.cli.certs.create import make_certificates
+from ottla.common.security.tls import grpc_context
 
 
 def test_grpcs_variable_replaces_all_other_authorities(tmp_path, monkeypatch):

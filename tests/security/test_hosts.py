@@ -10,9 +10,14 @@ from cryptography import x509
 
 from ottla.cluster.rpc.channels import why_unconnected
 from ottla.cluster.rpc.follow.port import ReplicationPort
-from ottla.security.chains import missing_hosts
-from ottla.security.hosts import spelled_for_grpc
-from ottla.security.tls import channel_credentials, client_context, grpc_context, server_context
+from ottla.common.security.chains import missing_hosts
+from ottla.common.security.hosts import spelled_for_grpc
+from ottla.common.security.tls import (
+    channel_credentials,
+    client_context,
+    grpc_context,
+    server_context,
+)
 from tests.polling import until
 from tests.security.issuing import issue
 

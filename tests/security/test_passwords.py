@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from ottla.common.security.passwords import Passwords, credential_for
 from ottla.model.errors import AuthenticationError
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.passwords import Passwords, credential_for
 
 SHA_256 = ScramMechanism.SHA_256
 

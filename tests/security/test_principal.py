@@ -9,11 +9,11 @@ from cryptography import x509
 from cryptography.x509.name import _ASN1Type as Type
 
 from ottla.cluster.serving.services.quotas import quota_for
+from ottla.common.security.access import AccessRules
+from ottla.common.security.peer import common_name_of, principal_in, principal_of, spellings_of
 from ottla.model.acls import Operation, Permission
 from ottla.model.errors import AuthenticationError
 from ottla.model.image import QuotaEntity
-from ottla.security.access import AccessRules
-from ottla.security.peer import common_name_of, principal_in, principal_of, spellings_of
 from tests.security.issuing import issue
 from tests.security.test_access_rules import HOST, WEB, rule
 

@@ -7,11 +7,16 @@ import hashlib
 import pytest
 from scramp import ScramClient
 
+from ottla.common.security.passwords import (
+    Passwords,
+    credential_for,
+    credential_of_salted,
+    logged_reason,
+)
+from ottla.common.security.sasl import mechanisms
+from ottla.common.security.session import session_end_s
 from ottla.model.errors import AuthenticationError
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.security.passwords import Passwords, credential_for, credential_of_salted, logged_reason
-from ottla.security.sasl import mechanisms
-from ottla.security.session import session_end_s
 from tests.security.scram_client import scram_login
 
 NAMES = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")

@@ -13,8 +13,8 @@ from pathlib import Path
 import grpc
 import pytest
 
+from ottla.common.security.tls import channel_credentials
 from ottla.model.errors import InvalidConfigError
-from ottla.security.tls import channel_credentials
 from tests.security.server_credentials import server_credentials
 
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")

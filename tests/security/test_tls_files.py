@@ -9,13 +9,13 @@ from pathlib import Path
 import grpc
 import pytest
 
-from ottla.config.broker_config import TlsConfig
+from ottla.common.config.brokers.broker_config import TlsConfig
+from ottla.common.security.certificate_files import CertificateFiles
+from ottla.common.security.certificates import Authority
+from ottla.common.security.expiry import DAY_MS, CertificateValidity
+from ottla.common.security.handshake import why_no_handshake
+from ottla.common.security.tls import PEM_BYTES_MAX
 from ottla.model.errors import InvalidConfigError
-from ottla.security.certificate_files import CertificateFiles
-from ottla.security.certificates import Authority
-from ottla.security.expiry import DAY_MS, CertificateValidity
-from ottla.security.handshake import why_no_handshake
-from ottla.security.tls import PEM_BYTES_MAX
 
 
 def files_in(folder, *, padding_bytes=0):

@@ -9,11 +9,11 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from ottla.config.access_settings import TokenConfig
-from ottla.config.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.access_settings import TokenConfig
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.security.sasl import BearerExchange
+from ottla.common.security.tokens import TokenVerifier
 from ottla.model.errors import AuthenticationError
-from ottla.security.sasl import BearerExchange
-from ottla.security.tokens import TokenVerifier
 from tests.integration.token_provider import AUDIENCE, ISSUER, Provider
 
 

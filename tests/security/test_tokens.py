@@ -13,17 +13,17 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-from ottla.config.access_settings import TokenConfig
-from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
-from ottla.runtime.cache import IDLE_MS
-from ottla.security.provider_keys import (
+from ottla.common.config.brokers.access_settings import TokenConfig
+from ottla.common.runtime.cache import IDLE_MS
+from ottla.common.security.provider_keys import (
     TOKEN_KEYS_BYTES_MAX,
     TOKEN_KEYS_KEPT_MS,
     TOKEN_KEYS_PAUSE_MS,
     TOKEN_KEYS_REFRESH_MS,
     download,
 )
-from ottla.security.tokens import TOKEN_KEYS_STALE_WAIT_MS, TokenVerifier
+from ottla.common.security.tokens import TOKEN_KEYS_STALE_WAIT_MS, TokenVerifier
+from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError
 from tests.cluster.world import ManualClock
 
 OLD, NEW = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))

@@ -11,13 +11,13 @@ import grpc
 import pytest
 
 from ottla.cluster.rpc.channels import LEFT_CHANNELS_MAX, BrokerChannels
-from ottla.config.addresses import Address
-from ottla.config.broker_config import broker_config
-from ottla.runtime.dropping import Ends
-from ottla.security.certificate_files import CertificateFiles
-from ottla.security.chains import is_vouched_for
-from ottla.security.tls import channel_credentials, client_context
-from ottla.security.vouched_connections import FORGETTING_MIN, VouchedConnections
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.runtime.dropping import Ends
+from ottla.common.security.certificate_files import CertificateFiles
+from ottla.common.security.chains import is_vouched_for
+from ottla.common.security.tls import channel_credentials, client_context
+from ottla.common.security.vouched_connections import FORGETTING_MIN, VouchedConnections
 from ottla.testing.broker_process import free_port
 from ottla.v1 import cluster_pb2, cluster_pb2_grpc
 from tests.grpc_api.running_broker import RunningBroker

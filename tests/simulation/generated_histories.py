@@ -2,7 +2,7 @@
 
 from random import Random
 
-from ottla.simulation.checks.key_history import (
+from simulation.checks.key_history import (
     NEVER,
     NO_OFFSET,
     Change,

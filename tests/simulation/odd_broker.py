@@ -12,7 +12,11 @@ from itertools import count
 from ottla.client import ConfigChange, ConfigResource, NewTopic, OffsetAndMetadata
 from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
-from ottla.config.settings import SETTINGS
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.record import schedule_headers
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.records import iterate_records
 from ottla.controller.raft.settings import RaftSettings
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, FetchOffsets
 from ottla.coordinator.share.requests import ShareHeartbeat
@@ -22,26 +26,22 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record import schedule_headers
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
-from ottla.record.records import iterate_records
 from ottla.replication.leader import ACKS_ALL
-from ottla.simulation.checks.archives import Archives
-from ottla.simulation.checks.history import History
-from ottla.simulation.checks.invariants import Invariants
-from ottla.simulation.checks.lifetimes import Lifetimes
-from ottla.simulation.checks.recovery import what_is_missing, who_does_not_serve
-from ottla.simulation.checks.transactions import Transaction
-from ottla.simulation.events import logged_to
-from ottla.simulation.machines.machine import ClusterSettings, Machinery
-from ottla.simulation.machines.network import Network
-from ottla.simulation.machines.node import BrokerMachine
-from ottla.simulation.workloads.clients.admin_client import SimulatedAdmin
-from ottla.simulation.workloads.clients.applications import Coordinator, CoroutineClient
-from ottla.simulation.workloads.clients.conversation import Ask, Produce
-from ottla.simulation.workloads.clients.transactional_producer import TransactionalProducer
-from ottla.simulation.world import World
+from simulation.checks.archives import Archives
+from simulation.checks.history import History
+from simulation.checks.invariants import Invariants
+from simulation.checks.lifetimes import Lifetimes
+from simulation.checks.recovery import what_is_missing, who_does_not_serve
+from simulation.checks.transactions import Transaction
+from simulation.events import logged_to
+from simulation.machines.machine import ClusterSettings, Machinery
+from simulation.machines.network import Network
+from simulation.machines.node import BrokerMachine
+from simulation.workloads.clients.admin_client import SimulatedAdmin
+from simulation.workloads.clients.applications import Coordinator, CoroutineClient
+from simulation.workloads.clients.conversation import Ask, Produce
+from simulation.workloads.clients.transactional_producer import TransactionalProducer
+from simulation.world import World
 
 ODD = 0
 MINUTE_MS = 60_000

@@ -5,13 +5,13 @@ from contextlib import contextmanager
 from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.simulation.checks.archives import Archives
-from ottla.simulation.checks.invariants import Invariants
-from ottla.simulation.events import logged_to
-from ottla.simulation.machines.machine import ClusterSettings, Machinery
-from ottla.simulation.machines.network import Network
-from ottla.simulation.machines.node import BrokerMachine
-from ottla.simulation.world import World
+from simulation.checks.archives import Archives
+from simulation.checks.invariants import Invariants
+from simulation.events import logged_to
+from simulation.machines.machine import ClusterSettings, Machinery
+from simulation.machines.network import Network
+from simulation.machines.node import BrokerMachine
+from simulation.world import World
 from tests.batches import batch
 from tests.cluster.world import to_append
 

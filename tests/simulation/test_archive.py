@@ -2,6 +2,7 @@
 
 import pytest
 
+from ottla.common.record.builder import BatchBuilder
 from ottla.controller.requests import (
     AlterBrokerConfigs,
     AlterTopicConfigs,
@@ -14,9 +15,8 @@ from ottla.controller.requests import (
 from ottla.model.administration import ConfigChange
 from ottla.model.errors import OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
-from ottla.record.builder import BatchBuilder
-from ottla.simulation.machines.store import StoreFaults
-from ottla.simulation.world import Violation
+from simulation.machines.store import StoreFaults
+from simulation.world import Violation
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
 

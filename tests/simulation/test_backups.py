@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.simulation.profiles import BACKUPS
-from ottla.simulation.scenario import run_seed
+from simulation.profiles import BACKUPS
+from simulation.scenario import run_seed
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -4,12 +4,12 @@ import pytest
 
 from ottla.model.demotion import Demotion, DemotionCause
 from ottla.model.replacing import replace
-from ottla.simulation.checks.demotions import Demotions
-from ottla.simulation.faults.degradations import FAULTS, LOOK_ALIKES
-from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
-from ottla.simulation.profiles import DEGRADED
-from ottla.simulation.scenario import run_seed
-from ottla.simulation.world import Violation
+from simulation.checks.demotions import Demotions
+from simulation.faults.degradations import FAULTS, LOOK_ALIKES
+from simulation.faults.planted.catalogue import PLANTED_FAULTS
+from simulation.profiles import DEGRADED
+from simulation.scenario import run_seed
+from simulation.world import Violation
 from tests.controller.test_demotions import cluster
 
 pytestmark = pytest.mark.timeout(300)

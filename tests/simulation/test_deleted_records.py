@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from ottla.model.ids import Offset
-from ottla.simulation.faults import wrong_files
+from simulation.faults import wrong_files
 from tests.simulation.small_cluster import running_cluster
 
 DATA = Path("/data")

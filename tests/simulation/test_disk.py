@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.files import BLOCK_BYTES
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
-from ottla.simulation.machines.inodes import PAGE_BYTES
+from ottla.common.runtime.files import BLOCK_BYTES
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from simulation.machines.inodes import PAGE_BYTES
 
 SEEDS = range(60)
 DATA = Path("/data")

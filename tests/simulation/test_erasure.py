@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from ottla.simulation.profiles import ERASURE
-from ottla.simulation.scenario import run_seed
+from simulation.profiles import ERASURE
+from simulation.scenario import run_seed
 
 EVIDENCE = (
     *("finished erasures", "erased records", "dead letters", "restores after erasures"),

@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.profiles import KEYS
-from ottla.simulation.scenario import run_seed
-from ottla.simulation.workloads.key_workload import KeyWorkload
+from simulation.profiles import KEYS
+from simulation.scenario import run_seed
+from simulation.workloads.key_workload import KeyWorkload
 
 pytestmark = pytest.mark.timeout(300)
 

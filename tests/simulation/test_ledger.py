@@ -6,7 +6,7 @@ import pytest
 
 from ottla.model.ids import TopicPartition
 from ottla.model.image import PartitionImage
-from ottla.simulation.checks.ledger import Ledger
+from simulation.checks.ledger import Ledger
 
 
 def ledger_with_shortened_replica(durable_end):

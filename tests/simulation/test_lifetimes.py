@@ -3,11 +3,11 @@
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
-from ottla.simulation.machines.machine import Machinery
-from ottla.simulation.profiles import CLOCKS, FULL_DISKS
-from ottla.simulation.scenario import run_seed
-from ottla.simulation.workloads.shortages import REMEDIES
+from simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
+from simulation.machines.machine import Machinery
+from simulation.profiles import CLOCKS, FULL_DISKS
+from simulation.scenario import run_seed
+from simulation.workloads.shortages import REMEDIES
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.simulation.checks.key_history import (
+from simulation.checks.key_history import (
     NO_OFFSET,
     Change,
     Conflict,
@@ -14,8 +14,8 @@ from ottla.simulation.checks.key_history import (
     Wait,
     Write,
 )
-from ottla.simulation.checks.linearizability import check_linearizable
-from ottla.simulation.world import Violation
+from simulation.checks.linearizability import check_linearizable
+from simulation.world import Violation
 from tests.chaos.porcupine import Verdict, judge, skip_without_porcupine
 from tests.simulation.generated_histories import altered_history, correct_history
 

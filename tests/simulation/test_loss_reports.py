@@ -8,8 +8,8 @@ import pytest
 from ottla.controller.log_reports import SINGLE_HOLDER_WAIT_MAX_MS
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import NO_BROKER, TopicPartition
-from ottla.simulation.faults import wrong_files
-from ottla.simulation.machines.node import DATA
+from simulation.faults import wrong_files
+from simulation.machines.node import DATA
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
 

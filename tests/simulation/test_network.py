@@ -6,9 +6,9 @@ from collections.abc import Callable
 
 import pytest
 
-from ottla.simulation.machines.network import SILENCE_MAX_MS, STUCK_MS, LinkEnd, Network
-from ottla.simulation.machines.process import Process, ProcessClock
-from ottla.simulation.world import World
+from simulation.machines.network import SILENCE_MAX_MS, STUCK_MS, LinkEnd, Network
+from simulation.machines.process import Process, ProcessClock
+from simulation.world import World
 
 
 class Peer:

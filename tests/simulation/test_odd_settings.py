@@ -8,14 +8,14 @@ from functools import cache
 
 import pytest
 
-from ottla.config import values
-from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.config.broker_setting import Section
-from ottla.config.keeping import DELETING
-from ottla.config.settings import SETTINGS
-from ottla.config.topic_setting import SettingType
-from ottla.simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
-from ottla.simulation.world import Violation
+from ottla.common.config.brokers import values
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.broker_setting import Section
+from ottla.common.config.brokers.keeping import DELETING
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.topic_setting import SettingType
+from simulation.faults.planted.in_lifetimes import LIFETIME_FAULTS
+from simulation.world import Violation
 from tests.simulation.odd_broker import QUEUES, RECORDS, USUAL, Cluster
 
 IN_THE_GATE = {"log.max.topic.bytes=0"}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.simulation.faults.planted.catalogue import PLANTED_FAULTS
-from ottla.simulation.scenario import run_seed
-from ottla.simulation.world import Violation
+from simulation.faults.planted.catalogue import PLANTED_FAULTS
+from simulation.scenario import run_seed
+from simulation.world import Violation
 
 SEED_TIMEOUT_S = 120
 """Any change can move a fault to a later seed, so the time allowed grows with their number."""

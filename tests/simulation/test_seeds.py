@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.profiles import (
+from simulation.profiles import (
     ARCHIVE,
     COMPACTION,
     DISASTERS,
@@ -22,15 +22,15 @@ from ottla.simulation.profiles import (
     VOTERS,
     WRONG_FILES,
 )
-from ottla.simulation.scenario import Profile, run_seed
-from ottla.simulation.workloads.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
+from simulation.scenario import Profile, run_seed
+from simulation.workloads.job_operators import OperatedQueueWorkload, OperatedScheduleWorkload
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 SEEDS_PER_TEST = 3
 SHORT = Profile(duration_ms=(3_000, 3_000), members=1.0, transactions=1.0)
 PRINT_DIGEST = """
-from ottla.simulation.scenario import Profile, run_seed
+from simulation.scenario import Profile, run_seed
 outcome = run_seed(7, Profile(duration_ms=(3_000, 3_000), members=1.0, transactions=1.0))
 print(outcome.digest, outcome.events)
 """
@@ -198,7 +198,7 @@ def test_a_seed_gives_the_same_history_whatever_the_order_of_hashes() -> None:
 
 @pytest.mark.parametrize("name", PROFILES)
 def test_seed_of_each_profile_has_the_same_history_in_another_process(name):
-    command = [sys.executable, "-m", "ottla", "simulate", f"--profile={name}", "--seeds=2"]
+    command = [sys.executable, "-m", "simulation", f"--profile={name}", "--seeds=2"]
 
     printed = subprocess.check_output(
         [*command, "--verbose"], env=os.environ | {"PYTHONHASHSEED": "1"}, text=True

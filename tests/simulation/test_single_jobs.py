@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.model.replacing import replace
-from ottla.simulation.profiles import QUEUES
-from ottla.simulation.scenario import run_seed
-from ottla.simulation.workloads.queue_workload import QueueWorkload
+from simulation.profiles import QUEUES
+from simulation.scenario import run_seed
+from simulation.workloads.queue_workload import QueueWorkload
 
 
 class SingleJobs(QueueWorkload):

@@ -4,7 +4,7 @@ import pytest
 
 from ottla.model.errors import StaleMetadataError
 from ottla.model.ids import TopicPartition
-from ottla.simulation.workloads.clients.conversation import AskMetadata
+from simulation.workloads.clients.conversation import AskMetadata
 from tests.simulation.small_cluster import running_cluster
 
 ONSET_MAX_MS = 4_500

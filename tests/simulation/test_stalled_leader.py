@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.model.ids import NO_BROKER
-from ottla.simulation.workloads.clients.conversation import AskMetadata
+from simulation.workloads.clients.conversation import AskMetadata
 from tests.simulation.small_cluster import running_cluster
 
 TIMEOUT_MS = 6_000

@@ -6,12 +6,12 @@ from contextlib import suppress
 
 import pytest
 
+from ottla.common.schemas.model import ResolvedSchema
 from ottla.model.errors import InconsistentVoterSetError
-from ottla.schemas.model import ResolvedSchema
-from ottla.simulation.loop import run_in_virtual_time
-from ottla.simulation.machines.node import RESTART_MS
-from ottla.simulation.machines.schema_checker import SimulatedChecker
-from ottla.simulation.world import World
+from simulation.loop import run_in_virtual_time
+from simulation.machines.node import RESTART_MS
+from simulation.machines.schema_checker import SimulatedChecker
+from simulation.world import World
 from tests.schemas.examples import record
 from tests.simulation.small_cluster import running_cluster
 

@@ -1,8 +1,8 @@
 """A table tells a compacted log from a wrong one."""
 
+from ottla.common.record.batch import with_header
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
-from ottla.simulation.checks.table import Table
+from simulation.checks.table import Table
 from tests.storage.compacting import keyed
 from tests.storage.world import marker
 

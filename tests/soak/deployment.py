@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import httpx2
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
 from ottla.client import Admin, NewTopic
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import TopicAlreadyExistsError

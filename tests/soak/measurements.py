@@ -20,7 +20,7 @@ MIRROR: Final = "mirror"
 """These two never restart."""
 
 WAL_MB_MAX: Final = 4.2
-"""The ``journal_size_limit`` of :mod:`ottla.runtime.databases`."""
+"""The ``journal_size_limit`` of :mod:`ottla.common.runtime.databases`."""
 
 
 class Measure(NamedTuple):

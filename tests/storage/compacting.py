@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
 from ottla.storage.compaction.compaction import Compaction
 from ottla.storage.log.compaction_note import write_compacted_to
 from ottla.storage.log.compaction_plan import assess_compaction, rules_for

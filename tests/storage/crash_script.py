@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
+from ottla.common.record.batch import RecordBatch, restamped
 from ottla.model.errors import StorageError
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log.removal import RemovedSegments
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.storage.world import NOW_MS, UnopenedWorld, batch, batches_in, marker
 
 SETTINGS = {"segment_bytes": 700, "index_interval_bytes": 150}

@@ -12,8 +12,8 @@ from copy import copy, deepcopy
 from pathlib import Path
 from random import Random
 
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.inodes import Change, Directory, Entry, FileNode
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.inodes import Change, Directory, Entry, FileNode
 
 Files = tuple[tuple[Path, bytes | None], ...]
 """Paths with their contents; ``None`` for a directory."""

@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from uuid import UUID
 
+from ottla.common.record.batch import RecordBatch
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicPartition
-from ottla.record.batch import RecordBatch
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch as raw_batch
 
 DATA = Path("/var/data")

@@ -1,7 +1,7 @@
 """Builds the names, contents and entries of an archive's objects."""
 
+from ottla.common.record.batch import split_batches, with_header
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches, with_header
 from ottla.storage.chunks.candidates import examine
 from tests.batches import batch
 

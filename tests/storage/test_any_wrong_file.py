@@ -11,13 +11,13 @@ from functools import cache
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.simulation.faults.wrong_files import save
 from ottla.storage.compaction.rules import CompactedTo
 from ottla.storage.log import compaction_note
+from simulation.faults.wrong_files import save
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -4,15 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.model.errors import (
-    InvalidRecordError,
-    OffsetOutOfRangeError,
-    OutOfOrderSequenceError,
-    RecordListTooLargeError,
-)
-from ottla.model.ids import LeaderEpoch, Offset
-from ottla.model.replacing import replace
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     CONTROL_BIT,
     HEADER_BYTES,
     RecordBatch,
@@ -21,6 +13,14 @@ from ottla.record.batch import (
     restamped,
     with_header,
 )
+from ottla.model.errors import (
+    InvalidRecordError,
+    OffsetOutOfRangeError,
+    OutOfOrderSequenceError,
+    RecordListTooLargeError,
+)
+from ottla.model.ids import LeaderEpoch, Offset
+from ottla.model.replacing import replace
 from tests.storage.world import NOW_MS, World, batch, batches_in, values_in
 
 

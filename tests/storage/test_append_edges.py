@@ -4,10 +4,10 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import with_header
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import RecordListTooLargeError, StorageError
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
-from ottla.record.rewriting import gap
 from tests.storage.world import NOW_MS, World, batch, marker
 
 SIZE = len(batch().view)

@@ -4,9 +4,9 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.archive import ArchivedEpoch, ArchiveEntry
-from ottla.record.checksum import crc32c
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.storage.chunks import names
 from tests.storage.stored_chunks import UPLOADED_MS, batches, examined, named, placed
 

@@ -5,15 +5,15 @@ from pathlib import Path
 import pytest
 
 from ottla.cluster.replicas.archive.cutting import GatheredChunks
-from ottla.record.batch import split_batches
-from ottla.record.records import record_bytes
-from ottla.record.rewriting import with_records
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import record_bytes
+from ottla.common.record.rewriting import with_records
 from ottla.storage.chunks.batches import commit_time_ms
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import appended, chunk_at, chunks, trimmed
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
+from simulation.machines.disk import SimulatedDisk
 from tests.backup.test_batches import data, marker, placed
 from tests.storage.test_archive_manifest import Stored, entry
 from tests.virtual_time import in_virtual_time

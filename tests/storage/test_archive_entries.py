@@ -4,8 +4,8 @@ import pytest
 
 from ottla.cluster.replicas.archive.building import empty_chunk
 from ottla.cluster.replicas.archive.cutting import GatheredChunks
-from ottla.record.batch import with_log_append_time
-from ottla.record.rewriting import gap
+from ottla.common.record.batch import with_log_append_time
+from ottla.common.record.rewriting import gap
 from ottla.storage.chunks.manifest import covering, encode_page, first_kept, path_to
 from ottla.storage.chunks.names import ObjectNames, topic_in
 from ottla.storage.chunks.writer import ChunkWriter

@@ -10,9 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ottla.common.record.checksum import crc32c
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset, TopicId, TopicPartition
-from ottla.record.checksum import crc32c
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     CleanShutdownMarker,
     DamagedCheckpointError,
@@ -27,6 +26,7 @@ from ottla.storage.directory.partition_metadata import (
     encode_partition_metadata,
 )
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
+from simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 FILE = DATA / "recovery-point-offset-checkpoint"

@@ -9,9 +9,8 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import BrokerId
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import DamagedCheckpointError
 from ottla.storage.directory.claim import (
     DataDirectoryError,
@@ -19,6 +18,7 @@ from ottla.storage.directory.claim import (
     ForeignDirectoryError,
 )
 from ottla.storage.directory.log_manager import LogManager
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -8,16 +8,16 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import split_batches, with_header
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
+from ottla.common.runtime.open_files import OpenFiles
 from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
-from ottla.record.batch import split_batches, with_header
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.runtime.open_files import OpenFiles
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import CompactionConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed, records_in, table_of
 from tests.storage.world import NOW_MS, World, batches_in, marker

@@ -7,10 +7,10 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.records import iterate_records
 from ottla.model.ids import Offset
-from ottla.record.records import iterate_records
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed
 from tests.storage.world import NOW_MS, World, batches_in, marker

@@ -7,12 +7,12 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch
 from ottla.model.log_condition import LogCondition
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.faults import wrong_files
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
+from simulation.faults import wrong_files
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import CONFIG, DATA, TOPIC, WALL_MS, WEB, batches, new_disk
 
 FIRST, SECOND, THIRD = UUID(int=1), UUID(int=2), UUID(int=3)

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.inodes import FileNode
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.inodes import FileNode
 from tests.client.call_count import CallCount
 from tests.storage.world import World, batch
 

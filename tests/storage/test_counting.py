@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import HEADER_BYTES, RecordBatch, with_header
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, RecordBatch, with_header
 from ottla.storage.log.counting import RUN_BATCHES
 from tests.storage.world import NOW_MS, World, batch, marker
 

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.storage.crash_script import Life, check, check_that_life_goes_on, run_until_crash, script
 from tests.storage.world import batch
 

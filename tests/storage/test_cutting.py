@@ -8,8 +8,8 @@ import pytest
 
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.log.truncation_note import TruncationMark
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.storage.world import (
     DIRECTORY,
     EVERYTHING,

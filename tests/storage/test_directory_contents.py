@@ -4,8 +4,8 @@ import os
 
 import pytest
 
+from ottla.common.runtime.machine import allocated_files
 from ottla.model.limits import KIB, MIB
-from ottla.runtime.machine import allocated_files
 from ottla.storage.directory.contents import measure_contents
 
 UNIQUE = "0f" * 16

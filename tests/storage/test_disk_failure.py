@@ -10,7 +10,7 @@ import pytest
 
 from ottla.model.errors import DiskFullError, StorageError, TransientStorageError
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.crash_script import SETTINGS, Life, check, check_that_life_goes_on, script
 from tests.storage.world import World, batch, values_in
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.disk_probe import PROBE_FILE, DiskProbe
+from simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 

@@ -9,9 +9,9 @@ import pytest
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log_config import CompactionConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.compacting import compact, keyed
 from tests.storage.crash_script import Life, check
 from tests.storage.crash_states import EnumeratingDisk, check_every_crash

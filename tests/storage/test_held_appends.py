@@ -4,14 +4,14 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import CONTROL_BIT, with_header
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import InvalidRecordError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import CONTROL_BIT, with_header
-from ottla.record.rewriting import gap
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.format import RELATIVE_OFFSET_MAX
 from ottla.storage.segment.entry_file import TAIL_ENTRIES
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.test_append_edges import SIZE, at
 from tests.storage.world import EVERYTHING, NOW_MS, World, batch
 

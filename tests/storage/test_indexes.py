@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.format import parse_name, segment_file
 from ottla.storage.segment.entry_file import EntryFile, WouldWaitError
 from ottla.storage.segment.offset_index import OffsetIndex, OffsetPosition
 from ottla.storage.segment.time_index import TimeIndex, TimestampOffset
+from simulation.machines.disk import SimulatedDisk
 
 DIRECTORY = Path("/log")
 PAIR = Struct(">ii")

@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import NO_EPOCH, Part, encode_entry, log_key
 from ottla.storage.journal.journal import Journal, JournalSettings
 from ottla.storage.journal.replay import continuation
 from ottla.storage.segment.tail import HeldBatches, SegmentFile
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.batches import batch
 
 DATA = Path("/data")

@@ -4,9 +4,8 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, with_header
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.journal.contents import WITNESS_FILE, read_journal
 from ottla.storage.journal.entries import (
     ENTRY_HEADER_BYTES,
@@ -17,6 +16,7 @@ from ottla.storage.journal.entries import (
 )
 from ottla.storage.journal.journal import JOURNAL_SHARE_OF_FREE_SPACE
 from ottla.storage.journal.replay import continuation
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch
 from tests.storage.test_journal import (
     DATA,

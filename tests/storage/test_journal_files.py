@@ -4,8 +4,8 @@ import errno
 
 import pytest
 
+from ottla.common.runtime.witness import Witness
 from ottla.model.limits import KIB
-from ottla.runtime.witness import Witness
 from ottla.storage.journal.contents import WITNESS_FILE, file_name, read_journal
 from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, encode_entry, entries_in
 from ottla.storage.journal.replay import continuation

@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.journal_file import SCRUB_STEP_BYTES
+from simulation.machines.disk import SimulatedCrash
 from tests.storage.test_journal import DATA, first_file, found, grown, journal_on, new_disk, part
 
 SIZES = (2_048,) * 3

@@ -4,14 +4,14 @@ from itertools import count
 
 import pytest
 
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.digests import digests_of
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.digests import digests_of
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.scheduled_records import Payload, stored_value
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.record.batch import RecordBatch
-from ottla.record.scheduled_records import Payload, stored_value
-from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.storage.log.erasure_note import ErasedTo
+from simulation.machines.disk import SimulatedCrash
 from tests.batches import batch
 from tests.storage.data_directories import (
     CONFIG,

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.machines.disk import SimulatedDisk
+from ottla.common.record.batch import RecordBatch, restamped
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.batch_filter import BatchFilter
 from ottla.storage.compaction.key_hashes import FILE_NAME, KeyHashes
 from ottla.storage.compaction.latest_offsets import BYTES_PER_KEY, KEYS_MIN, LatestOffsets
 from ottla.storage.compaction.rules import CompactionRules
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.compacting import keyed
 
 DIRECTORY = Path("data")

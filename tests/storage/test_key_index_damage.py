@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from ottla.runtime.databases import open_database
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.runtime.databases import open_database
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.storage.keys.entries import ALL_OFFSETS, Entry, digest, pack
 from ottla.storage.keys.index_file import Connections, IndexFile
 from ottla.storage.keys.runs import Checkpoint, DamagedIndexError, RunBuilder

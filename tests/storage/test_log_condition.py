@@ -6,10 +6,10 @@ import pytest
 
 from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition, StoppedLog
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.damage import DamagedLogError
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -9,12 +9,12 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset, TopicPartition
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

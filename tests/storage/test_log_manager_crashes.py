@@ -8,14 +8,14 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.records import iterate_records
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicPartition
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
-from ottla.record.records import iterate_records
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.seeds import seeds
 
 DATA = Path("/data")

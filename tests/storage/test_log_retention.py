@@ -6,9 +6,9 @@ import pytest
 
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import DATA, TOPIC, WALL_MS, WEB, append, new_disk, started
 from tests.storage.world import batch
 

@@ -7,11 +7,11 @@ import pytest
 
 from ottla.model.ids import LeaderEpoch
 from ottla.model.log_condition import LogCondition
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.journal.entries import log_key
 from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.seeds import seeds
 from tests.storage.data_directories import (
     DATA,

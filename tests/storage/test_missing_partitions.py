@@ -6,7 +6,7 @@ import pytest
 
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -4,9 +4,8 @@ import sys
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
-from ottla.record.batch import RecordBatch
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log.producer_budget import (
     LATEST_PRODUCERS_KEPT,
     PRODUCER_STATE_BYTES,
@@ -15,6 +14,7 @@ from ottla.storage.log.producer_budget import (
 )
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch as raw_batch
 from tests.storage.data_directories import TOPIC, WALL_MS, WEB, claim, started, stop
 from tests.storage.test_producer_state import DAY_MS, batch

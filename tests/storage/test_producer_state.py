@@ -8,6 +8,7 @@ import struct
 import pytest
 from crc32c import crc32c
 
+from ottla.common.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
 from ottla.model.errors import (
     InvalidProducerEpochError,
     InvalidTransactionStateError,
@@ -16,7 +17,6 @@ from ottla.model.errors import (
 from ottla.model.ids import Offset
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.model.publishers import PUBLISHER_ID_MIN
-from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, BatchHeader
 from ottla.storage.log.producer_state import (
     PRODUCERS_HANDED_OVER_MAX,
     Duplicate,

@@ -8,10 +8,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from ottla.common.record.batch import BatchHeader
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import BatchHeader
 from ottla.storage.log.producer_state import ProducerStates
 
 PRODUCERS = st.integers(1, 3)

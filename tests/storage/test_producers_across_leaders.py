@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.limits import SEQUENCE_MAX
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
 from ottla.storage.log.log import Appended
 from tests.storage.world import NOW_MS, World, batch, batches_in, values_in
 

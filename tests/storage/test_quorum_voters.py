@@ -8,7 +8,6 @@ from uuid import UUID
 import pytest
 
 from ottla.model.ids import BrokerId
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
     DamagedCheckpointError,
@@ -22,6 +21,7 @@ from ottla.storage.directory.quorum_voters import (
     read_voters,
     remember_voters,
 )
+from simulation.machines.disk import SimulatedDisk
 
 DATA = Path("/data")
 ALONE = frozenset({BrokerId(0)})

@@ -7,9 +7,9 @@ from struct import iter_unpack, pack
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import Offset
-from ottla.record.batch import split_batches
 from tests.storage.world import EVERYTHING, NOW_MS, World, batch, batches_in, values_in
 
 END = Offset(1 << 60)

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.inodes import FileNode
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.inodes import FileNode
 from tests.storage.world import DIRECTORY, NOW_MS, World, batch, marker, values_in
 
 SMALL = {"segment_bytes": 800, "index_interval_bytes": 100}

@@ -12,10 +12,10 @@ import pytest
 
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.dump.verification import verify
 from ottla.storage.log.splitting import Split, measure_first_segment
 from ottla.storage.segment.damage import DamagedLogError
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.crash_states import EnumeratingDisk, check_every_crash
 from tests.storage.world import (
     DIRECTORY,

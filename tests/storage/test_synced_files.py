@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.world import DIRECTORY, NOW_MS, World
 
 CLOSED = ["0.log", "0.index", "0.timeindex", "1.snapshot"]

@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.record.batch import split_batches
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
 from tests.storage.world import NOW_MS, PARTITION, batch

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import HEADER_BYTES, with_header
+from ottla.common.record.compression import Codec
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, with_header
-from ottla.record.compression import Codec
 from tests.seeds import seeds
 from tests.storage.world import NOW_MS, World, batch, batch_at, marker
 

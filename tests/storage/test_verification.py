@@ -8,8 +8,8 @@ import pytest
 
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.simulation.machines.disk import SimulatedDisk, SimulatedFile
 from ottla.storage.dump.verification import verify
+from simulation.machines.disk import SimulatedDisk, SimulatedFile
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from ottla.record.batch import SoundBatches, restamped, sound_prefix
+from ottla.common.record.batch import SoundBatches, restamped, sound_prefix
 from ottla.storage.segment.verified_runs import RUNS_MAX, VerifiedRuns
 from tests.seeds import seeds
 from tests.storage.world import EVERYTHING, World, batch

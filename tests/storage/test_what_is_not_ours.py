@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ottla.model.ids import Offset
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -5,9 +5,9 @@ from contextlib import suppress
 
 import pytest
 
+from ottla.common.runtime.files import BLOCK_BYTES
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.runtime.files import BLOCK_BYTES
 from ottla.storage.log.splitting import Split
 from ottla.storage.segment.damage import DamagedLogError
 from tests.storage.data_directories import DATA, WEB, new_disk

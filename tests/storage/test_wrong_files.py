@@ -13,13 +13,13 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import crc_matches
 from ottla.model.errors import OttlaError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.log_condition import LogCondition
-from ottla.record.batch import crc_matches
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.data_directories import (
     CONFIG,
     DATA,

@@ -7,18 +7,24 @@ from pathlib import Path
 from struct import pack
 from typing import Any
 
+from ottla.common.record.batch import (
+    CONTROL_BIT,
+    HEADER_BYTES,
+    RecordBatch,
+    split_batches,
+    with_header,
+)
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import CONTROL_BIT, HEADER_BYTES, RecordBatch, split_batches, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.dump.contents import dump
 from ottla.storage.dump.items import Finding
 from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import remove_deleted
 from ottla.storage.log_config import LogConfig
+from simulation.machines.disk import SimulatedDisk
 from tests.batches import batch as raw_batch
 
 PARTITION = TopicPartition("web", 0)

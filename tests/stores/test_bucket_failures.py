@@ -10,11 +10,11 @@ import traceback
 
 import pytest
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
+from ottla.common.runtime.bucket_credentials import require_credentials
+from ottla.common.runtime.objects import StoreRejectedError, StoreUnavailableError
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.model.store_location import parse_location
-from ottla.runtime.bucket_credentials import require_credentials
-from ottla.runtime.objects import StoreRejectedError, StoreUnavailableError
-from ottla.runtime.stores import open_blocking_store
 from ottla.testing.ports import HeldPort
 from tests.stores.mock_bucket import SECRET, MockBucket
 
@@ -181,7 +181,9 @@ def test_a_folders_own_object_is_not_listed(bucket):
 
 
 def run(program, *arguments):
-    prelude = "import os, sys; from ottla.runtime.stores import open_blocking_store as opened\n"
+    prelude = (
+        "import os, sys; from ottla.common.runtime.stores import open_blocking_store as opened\n"
+    )
     command = [sys.executable, "-c", prelude + program, *arguments]
     return subprocess.run(command, capture_output=True, text=True, timeout=50, check=False)
 

@@ -9,11 +9,11 @@ from http.server import BaseHTTPRequestHandler
 
 import pytest
 
-from ottla.cli.tools.certs_create import make_certificates
+from ottla.cli.certs.create import make_certificates
+from ottla.common.runtime.bucket_credentials import require_credentials
+from ottla.common.runtime.objects import StoreRejectedError, StoreUnavailableError
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.model.store_location import parse_location
-from ottla.runtime.bucket_credentials import require_credentials
-from ottla.runtime.objects import StoreRejectedError, StoreUnavailableError
-from ottla.runtime.stores import open_blocking_store
 from tests.stores.conftest import use_only
 from tests.stores.mock_bucket import SECRET, MockBucket
 from tests.stores.test_bucket_failures import ACCOUNT, shown

@@ -5,17 +5,17 @@ import hashlib
 
 import pytest
 
-from ottla.backup.attempt import Attempt
-from ottla.backup.errors import WrongLocationError
-from ottla.backup.store import open_backups
-from ottla.runtime.objects import (
+from ottla.common.runtime.objects import (
     DENIED_DELETIONS_MAX,
     ObjectDeniedError,
     StoreError,
     StoreRejectedError,
     StoreUnavailableError,
 )
-from ottla.runtime.stores import open_blocking_store
+from ottla.common.runtime.stores import open_blocking_store
+from ottla.tools.backup.attempt import Attempt
+from ottla.tools.backup.errors import WrongLocationError
+from ottla.tools.backup.store import open_backups
 from tests.stores.mock_bucket import SECRET
 from tests.stores.test_bucket_failures import shown
 

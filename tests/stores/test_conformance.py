@@ -1,4 +1,4 @@
-"""Every kind of object store keeps the contract of ottla.runtime.objects.
+"""Every kind of object store keeps the contract of ottla.common.runtime.objects.
 
 tests/buckets runs the same tests against real servers.
 """
@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from ottla.runtime.objects import ObjectMissingError
-from ottla.runtime.stores import open_store
-from ottla.simulation.machines.store import SimulatedStore
+from ottla.common.runtime.objects import ObjectMissingError
+from ottla.common.runtime.stores import open_store
+from simulation.machines.store import SimulatedStore
 
 
 @pytest.fixture(params=["directory", "simulated", "s3", "gs"])

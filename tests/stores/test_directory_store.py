@@ -5,10 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from ottla.runtime.directory_store import DirectoryStore
-from ottla.runtime.objects import ObjectDeniedError, StoreRejectedError, StoreUnavailableError
-from ottla.runtime.stores import open_blocking_store
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from ottla.common.runtime.directory_store import DirectoryStore
+from ottla.common.runtime.objects import (
+    ObjectDeniedError,
+    StoreRejectedError,
+    StoreUnavailableError,
+)
+from ottla.common.runtime.stores import open_blocking_store
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 
 ROOT = Path("/new/store")
 

@@ -4,11 +4,11 @@ import threading
 
 import pytest
 
-from ottla.runtime.objects import ObjectDeniedError, StoreUnavailableError
-from ottla.runtime.threaded_store import ThreadedStore
-from ottla.simulation.loop import now_ms, run_in_virtual_time
-from ottla.simulation.machines.store import SimulatedStore, StoreFaults
-from ottla.simulation.world import World
+from ottla.common.runtime.objects import ObjectDeniedError, StoreUnavailableError
+from ottla.common.runtime.threaded_store import ThreadedStore
+from simulation.loop import now_ms, run_in_virtual_time
+from simulation.machines.store import SimulatedStore, StoreFaults
+from simulation.world import World
 
 
 def test_a_write_whose_response_is_lost_has_happened():

@@ -8,8 +8,8 @@ import psycopg
 import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
-from ottla.connect.worker_client import WorkerClient
 from ottla.streams.postgresql import PostgreSQLSink
+from ottla.tools.connect.worker_client import WorkerClient
 from tests.polling import wait_until
 from tests.repository import ROOT
 

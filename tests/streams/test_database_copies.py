@@ -18,9 +18,9 @@ pytestmark = [
 pytest.importorskip("quixstreams")
 psycopg = pytest.importorskip("psycopg")
 
-from ottla.connect import postgres as settings  # noqa: E402
-from ottla.connect.worker_client import WorkerClient  # noqa: E402
-from ottla.record.captured_tables import ROW_ID  # noqa: E402
+from ottla.common.record.captured_tables import ROW_ID  # noqa: E402
+from ottla.tools.connect import postgres as settings  # noqa: E402
+from ottla.tools.connect.worker_client import WorkerClient  # noqa: E402
 from tests.streams.source_database import Source, postgres, server, source  # noqa: E402, F401
 
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
@@ -325,7 +325,7 @@ def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):
     assert removed == f"{source.name} is removed; its topics remain"
     assert ["--keep-slot" in each for each in warnings] == [True]
     assert source.left() == []
-    assert list(source.connect.home.glob("ottla/connect/secrets/*")) == []
+    assert list(source.connect.home.glob("ottla/tools/connect/secrets/*")) == []
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])

@@ -2,10 +2,10 @@
 
 from quixstreams.utils.json import dumps
 
-from ottla.loading.digits import decode, unrounded
-from ottla.loading.rows import Rows, Sender
-from ottla.loading.shapes import UNDECLARED
-from ottla.loading.table import Column, Table
+from ottla.common.postgresql.digits import decode, unrounded
+from ottla.common.postgresql.rows import Rows, Sender
+from ottla.common.postgresql.shapes import UNDECLARED
+from ottla.common.postgresql.table import Column, Table
 
 LONG = "-514607022.29239452"
 RECORD = f'{{"n":{LONG},"list":[{LONG},1e-400],"document":{{"a":{LONG}}}}}'.encode()

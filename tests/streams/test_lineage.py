@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.erasing.fields import plain_content
-from ottla.erasing.origins import Origin, fingerprints_of
+from ottla.common.erasing.fields import plain_content
+from ottla.common.erasing.origins import Origin, fingerprints_of
 
 pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")

@@ -20,12 +20,12 @@ pytest.importorskip("quixstreams")
 psycopg = pytest.importorskip("psycopg")
 
 from ottla.client.blocking import Keys, Producer  # noqa: E402
-from ottla.connect import postgres  # noqa: E402
-from ottla.connect.problems import Problem, problems_of  # noqa: E402
-from ottla.connect.reports import report  # noqa: E402
-from ottla.connect.worker_client import WorkerClient  # noqa: E402
-from ottla.record.captured_tables import TABLES_TOPIC, captured_tables  # noqa: E402
-from ottla.record.key_hash import partition_for_key  # noqa: E402
+from ottla.common.record.captured_tables import TABLES_TOPIC, captured_tables  # noqa: E402
+from ottla.common.record.key_hash import partition_for_key  # noqa: E402
+from ottla.tools.connect import postgres  # noqa: E402
+from ottla.tools.connect.problems import Problem, problems_of  # noqa: E402
+from ottla.tools.connect.reports import report  # noqa: E402
+from ottla.tools.connect.worker_client import WorkerClient  # noqa: E402
 from tests.commands import run_ottla  # noqa: E402
 from tests.streams.source_database import server, source  # noqa: E402, F401
 

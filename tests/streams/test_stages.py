@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.client.blocking import Producer
-from ottla.record.captured_tables import TABLES_TOPIC
+from ottla.common.record.captured_tables import TABLES_TOPIC
 
 pytestmark = [
     pytest.mark.streams,

@@ -7,7 +7,7 @@ from contextlib import closing
 import psycopg
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 
-from ottla.record.captured_tables import ROW_ID
+from ottla.common.record.captured_tables import ROW_ID
 from tests.table_migrations.site import CONNECTOR
 from tests.table_migrations.workload import SECRET
 

@@ -5,13 +5,13 @@ import random
 import pyarrow as pa
 import pytest
 
+from ottla.common.record.batch import RecordBatch, restamped, with_header, with_log_append_time
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records, read_headers
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch, restamped, with_header, with_log_append_time
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records, read_headers
-from ottla.record.rewriting import gap
 from ottla.tables.batches import RAW_BYTES_MAX, raw_tables
 
 

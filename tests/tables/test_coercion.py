@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from ottla import tables
-from ottla.record.declared_types import types_header
+from ottla.common.record.declared_types import types_header
 from ottla.tables.engine import connect
 from tests.tables.test_json import with_middle
 from tests.tables.topics import COMPACTED

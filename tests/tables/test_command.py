@@ -21,7 +21,7 @@ import pytest
 
 from ottla.cli.main import run
 from ottla.cli.records.sql_run import HELD_BYTES_MAX, _csv_cells
-from ottla.record.tabular import text_cell
+from ottla.common.record.tabular import text_cell
 from ottla.tables.topic import SAMPLE_ROWS
 from tests.repository import ROOT
 from tests.tables.topics import T0, wait_until

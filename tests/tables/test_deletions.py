@@ -2,9 +2,9 @@
 
 import pytest
 
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
-from ottla.record.rewriting import gap
 from ottla.tables.deletions import Deletions
 from ottla.tables.position import Kept, Mark, Position
 

@@ -17,7 +17,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from ottla.cli.main import run
-from ottla.record.declared_types import declared_types
+from ottla.common.record.declared_types import declared_types
 from ottla.tables.engine import connect
 from ottla.tables.topic import SAMPLE_ROWS
 from tests.commands import run_ottla

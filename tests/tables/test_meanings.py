@@ -8,7 +8,7 @@ import pyarrow as pa
 import pytest
 
 from ottla import tables
-from ottla.record.declared_types import types_header
+from ottla.common.record.declared_types import types_header
 from tests.tables.test_coercion import answer
 from tests.tables.test_json import with_middle
 

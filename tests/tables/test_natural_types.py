@@ -11,7 +11,7 @@ import pyarrow as pa
 import pytest
 
 from ottla import tables
-from ottla.record.declared_types import types_header
+from ottla.common.record.declared_types import types_header
 from ottla.tables.evidence import Evidence
 from ottla.tables.leaves import with_leaves
 from tests.tables.test_json import with_middle

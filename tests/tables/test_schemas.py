@@ -13,8 +13,8 @@ import pyarrow as pa
 import pytest
 
 from ottla.client import DeserializationError, SchemaRegistry
-from ottla.record import varint
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.record import varint
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from ottla.tables.column_types import array_of, fitter, usable
 from ottla.tables.schemas import Versions
 from tests.tables.topics import assert_holds, encoded, fields

@@ -22,9 +22,9 @@ from ottla.cli.records.produce import produce
 from ottla.client import NewTopic, blocking
 from ottla.client.schemas.errors import SchemaNotFoundError
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.common.schemas.model import Schema, SchemaType
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import TopicPartition
-from ottla.schemas.model import Schema, SchemaType
 from ottla.tables.row_records import ROWS_AT_ONCE
 from ottla.testing.sandbox import OttlaCluster
 

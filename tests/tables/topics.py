@@ -14,7 +14,7 @@ import pyarrow as pa
 from ottla import tables
 from ottla.client import NewTopic, SchemaRegistry, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.model import Schema, SchemaType
 from tests import polling
 
 T0 = 1_700_000_000_000

@@ -6,13 +6,17 @@ from typing import Any
 
 import pytest
 
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.frames import read_response_header, write_request_frame, write_response_frame
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
+from ottla.common.wire.schema import Buffer, Message
 from ottla.testing.conversation import Conversation
 from ottla.testing.faults import Faults, Order, RequestOutcome
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.frames import read_response_header, write_request_frame, write_response_frame
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from ottla.wire.schema import Buffer, Message
 
 PIECES = [1, 3, 7, 10_000]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.testing.history import KINDS, LAST_READER, History, Outcome, Polled, Sent, check
+from simulation.checks.guarantees import KINDS, LAST_READER, History, Outcome, Polled, Sent, check
 
 
 def sent(number: int, offset: int, outcome: Outcome = Outcome.ACKNOWLEDGED) -> Sent:

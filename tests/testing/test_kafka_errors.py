@@ -8,14 +8,18 @@ from typing import Any
 
 import pytest
 
+from ottla.common.wire import codec
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from ottla.common.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
+from ottla.common.wire.schema import Message
 from ottla.testing.kafka_errors import BrokerAddress, failed_response, names_what_it_asks
 from ottla.testing.kafka_names import ERROR_NAMES, api_key_of, error_code_of
-from ottla.wire import codec
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from ottla.wire.messages.metadata import MetadataRequest
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from ottla.wire.schema import Message
 from tests.wire import random_messages
 from tests.wire.random_messages import Kind
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.testing.history import LAST_READER
-from ottla.testing.transfers import Transfers
+from compat.exactly_once.transfers import Transfers
+from simulation.checks.guarantees import LAST_READER
 
 SAID = [
     "sends a/1 0 1 5\n",

@@ -5,10 +5,10 @@ import time
 import pytest
 
 from ottla.model.errors import InvalidConfigError
-from ottla.testing.history import Outcome
-from ottla.testing.workload import Workload
+from simulation.checks.guarantees import Outcome
 from tests.client.conftest import cluster  # noqa: F401 -- a fixture
 from tests.client.fake_broker import Refusal
+from tests.workload import Workload
 
 INVALID_TIMESTAMP = Refusal(32)
 

@@ -2,7 +2,7 @@
 
 A cache that weighs its entries is. Any other is listed here, with the reason why a client cannot
 make its entries large. Eviction that is written by hand is listed too, with the reason why
-:mod:`ottla.runtime.cache` does not fit.
+:mod:`ottla.common.runtime.cache` does not fit.
 """
 
 import ast
@@ -12,10 +12,11 @@ from functools import cache
 from tests.repository import ROOT
 
 PACKAGE = ROOT / "ottla"
-NOT_IN_A_BROKER = {
-    *("backup", "celery", "cli", "client", "connect", "django", "eventsourcing", "mirror"),
-    *("loading", "simulation", "streams", "tables", "testing", "v1"),
-}
+NOT_IN_A_BROKER = (
+    *("celery/", "cli/", "client/", "django/", "eventsourcing/", "streams/", "tables/", "testing/"),
+    *("tools/backup/", "tools/connect/", "tools/loading/", "tools/mirror/", "common/postgresql/"),
+    "v1/",
+)
 
 SMALL_ENTRIES = {
     "Keys are numbers, hashes or ids of a fixed size, and values are small.": (
@@ -26,24 +27,24 @@ SMALL_ENTRIES = {
         "cluster/serving/publish/growth.py:_new_from",
         "cluster/serving/services/client_rates.py:_accounts",
         "coordinator/records.py:_topic_id",
-        "grpc_api/request_shape.py:_run_of",
-        "metrics/producers.py:_publishers",
+        "broker/grpc/request_shape.py:_run_of",
+        "common/metrics/producers.py:_publishers",
         "model/keys.py:incarnation_of",
-        "record/key_hash.py:_words",
-        "record/keys.py:_alike",
-        "runtime/logging.py:_troubles",
-        "wire/reader.py:make_uuid",
+        "common/record/key_hash.py:_words",
+        "common/record/keys.py:_alike",
+        "common/runtime/logging.py:_troubles",
+        "common/wire/reader.py:make_uuid",
     ),
     "Long keys bypass the cache, or are rejected before they reach it.": (
         "cluster/coordination/coordinator/group_partitions.py:_remembered_hash_code",
         "coordinator/records.py:_remembered_start",
-        "http/cross_site.py:_is_address",
-        "record/filters.py:_pattern",
-        "record/filters.py:_remembered_moment",
-        "record/key_hash.py:_murmur2_remembered",
-        "record/shapes.py:_remembered_shape",
-        "record/text_search.py:finder_of",
-        "schemas/json_validity.py:_is_valid_cached",
+        "broker/http/port/cross_site.py:_is_address",
+        "common/record/filters.py:_pattern",
+        "common/record/filters.py:_remembered_moment",
+        "common/record/key_hash.py:_murmur2_remembered",
+        "common/record/shapes.py:_remembered_shape",
+        "common/record/text_search.py:finder_of",
+        "common/schemas/json_validity.py:_is_valid_cached",
     ),
     "Keys are addresses, or names that brokers choose.": (
         "cluster/replicas/archive/failures.py:_by_log",
@@ -51,56 +52,56 @@ SMALL_ENTRIES = {
         "cluster/replicas/archive/objects.py:_roots",
         "cluster/replicas/archive/reader.py:_results",
         "controller/rings.py:_remembered_rings",
-        "grpc_api/callers.py:host_of",
-        "grpc_api/certified_calls.py:_ends_of",
-        "http/client.py:_is_loopback",
-        "runtime/preallocation.py:_is_xfs",
+        "broker/grpc/callers.py:host_of",
+        "broker/grpc/certified_calls.py:_ends_of",
+        "broker/http/port/client.py:_is_loopback",
+        "common/runtime/preallocation.py:_is_xfs",
     ),
     "Keys are part of the program or its settings, such as classes and versions of requests.": (
-        "grpc_api/request_shape.py:shape_of",
-        "grpc_common/mapping.py:conversion_of",
-        "grpc_common/mapping.py:conversion_to_field",
-        "http/response_framing.py:_is_token",
-        "http/server.py:_apis",
-        "http/server.py:_pages",
-        "http_api/routes.py:openapi",
-        "runtime/bucket_store.py:_client",
-        "runtime/private_names.py:require_private_names",
-        "schemas/codec/json_values.py:_check_of",
-        "schemas/codec/plain_storing.py:_of_class",
-        "schemas/codec/reviewing.py:_members",
-        "schemas/codec/reviewing.py:_reader",
-        "tracing/switch.py:_of_environment",
-        "wire/codec.py:request_class",
-        "wire/codec.py:request_reader",
-        "wire/codec.py:response_class",
-        "wire/codec.py:response_writer",
-        "wire/fetch_layout.py:fetch_layout",
-        "wire/produce_layout.py:produce_layout",
-        "wire/writer.py:short_array_packers",
+        "broker/grpc/request_shape.py:shape_of",
+        "common/grpc/mapping.py:conversion_of",
+        "common/grpc/mapping.py:conversion_to_field",
+        "broker/http/port/response_framing.py:_is_token",
+        "broker/http/port/server.py:_apis",
+        "broker/http/port/server.py:_pages",
+        "broker/http/api/routes.py:openapi",
+        "common/runtime/bucket_store.py:_client",
+        "common/runtime/private_names.py:require_private_names",
+        "common/schemas/codec/json_values.py:_check_of",
+        "common/schemas/codec/plain_storing.py:_of_class",
+        "common/schemas/codec/reviewing.py:_members",
+        "common/schemas/codec/reviewing.py:_reader",
+        "common/tracing/switch.py:_of_environment",
+        "common/wire/codec.py:request_class",
+        "common/wire/codec.py:request_reader",
+        "common/wire/codec.py:response_class",
+        "common/wire/codec.py:response_writer",
+        "common/wire/fetch_layout.py:fetch_layout",
+        "common/wire/produce_layout.py:produce_layout",
+        "common/wire/writer.py:short_array_packers",
     ),
     "The cache ends with one request, or with the schema that it belongs to.": (
         "cluster/replicas/archive/inspection.py:_sizes",
         "cluster/serving/schemas/candidate.py:_look_up",
         "controller/regrouping.py:_placements",
         "coordinator/mirrored_commits.py:rejection",
-        "erasing/decoding.py:_codec_of",
-        "record/columns.py:split",
-        "schemas/codec/avro.py:is_free",
-        "schemas/codec/binding.py:(as_read, load)",
-        "schemas/codec/binding.py:cached_reader",
-        "schemas/codec/binding.py:lenient",
-        "schemas/codec/conversion.py:tolerant",
-        "security/vouched_connections.py:objection",
+        "common/erasing/decoding.py:_codec_of",
+        "common/record/columns.py:split",
+        "common/schemas/codec/avro.py:is_free",
+        "common/schemas/codec/binding.py:(as_read, load)",
+        "common/schemas/codec/binding.py:cached_reader",
+        "common/schemas/codec/binding.py:lenient",
+        "common/schemas/codec/conversion.py:tolerant",
+        "common/security/vouched_connections.py:objection",
     ),
     "It has a few entries, in a child process that exits when it is idle.": (
-        "console/lag_trends.py:_groups",
-        "schemas/checks.py:_parse",
+        "tools/console/lag_trends.py:_groups",
+        "common/schemas/checks.py:_parse",
     ),
 }
 
 OWN_EVICTION = {
-    "It is the one cache.": ("runtime/cache.py",),
+    "It is the one cache.": ("common/runtime/cache.py",),
     "A state machine has no locks.": (
         "controller/recent_responses.py",
         "coordinator/consumer/topic_expressions.py",
@@ -157,7 +158,7 @@ def sources():
     return {
         path.as_posix(): (PACKAGE / path).read_text()
         for path in paths
-        if path.parts[0] not in NOT_IN_A_BROKER
+        if not path.as_posix().startswith(NOT_IN_A_BROKER)
     }
 
 

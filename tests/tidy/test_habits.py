@@ -16,7 +16,7 @@ from typing import NamedTuple
 from tests.repository import ROOT
 
 PACKAGE = ROOT / "ottla"
-GENERATED = (PACKAGE / "v1", PACKAGE / "wire" / "messages")
+GENERATED = (PACKAGE / "v1", PACKAGE / "common/wire/messages")
 
 FUNCTION_LINES_MAX = 70
 FILE_CODE_LINES_MAX = 600  # without imports, docstrings, comments and blank lines
@@ -33,35 +33,32 @@ NOT_CODE = {
 UNFINISHED = re.compile(r"\b(" + "TO" + "DO|FIX" + "ME|XX" + r"X)\b")
 
 MAY_CATCH_EVERYTHING = {
-    PACKAGE / "simulation" / "machines" / "threads.py",
-    PACKAGE / "kafka" / "network" / "pipeline.py",  # a handler's bug is logged as an incident
-    PACKAGE / "cluster" / "rpc" / "follow" / "port.py",  # the same, for a follower's call
-    PACKAGE / "client" / "worker" / "handler.py",  # a job's exception fails only that job
-    PACKAGE / "django" / "outbox_watch.py",  # a driver or a router may raise anything
-    PACKAGE / "client" / "keys" / "keys.py",  # raises it as the cause of a DeserializationError
-    PACKAGE / "client" / "sockets" / "caller_loop.py",  # passes on the exception of a thread
-    PACKAGE / "celery" / "_internal" / "workflows.py",  # a body that cannot be sent fails its chord
-    PACKAGE / "celery" / "_internal" / "ends.py",  # unpickling may raise anything
-    PACKAGE / "client" / "end_watch.py",  # logs the error of the application's handler, and retries
-    PACKAGE / "streams" / "dead_letters.py",  # a deserializer may raise anything
-    PACKAGE / "streams" / "stages.py",  # asks on_processing_error, and raises unless it suppresses
-    PACKAGE / "http" / "application_process.py",  # the broker logs a page's bug
-    PACKAGE / "http" / "server.py",  # logs the bug of a page or an API, and responds with 500
+    ROOT / "simulation/machines/threads.py",
+    PACKAGE / "broker/kafka/network/pipeline.py",  # a handler's bug is logged as an incident
+    PACKAGE / "cluster/rpc/follow/port.py",  # the same, for a follower's call
+    PACKAGE / "client/worker/handler.py",  # a job's exception fails only that job
+    PACKAGE / "django/outbox_watch.py",  # a driver or a router may raise anything
+    PACKAGE / "client/keys/keys.py",  # raises it as the cause of a DeserializationError
+    PACKAGE / "client/sockets/caller_loop.py",  # passes on the exception of a thread
+    PACKAGE / "celery/_internal/workflows.py",  # a body that cannot be sent fails its chord
+    PACKAGE / "celery/_internal/ends.py",  # unpickling may raise anything
+    PACKAGE / "client/end_watch.py",  # logs the error of the application's handler, and retries
+    PACKAGE / "streams/dead_letters.py",  # a deserializer may raise anything
+    PACKAGE / "streams/stages.py",  # asks on_processing_error, and raises unless it suppresses
+    PACKAGE / "broker/http/port/application_process.py",  # the broker logs a page's bug
     PACKAGE
-    / "cluster"
-    / "replicas"
-    / "replication"
-    / "send_queue.py",  # raises it in the stream's task
+    / "broker/http/port/server.py",  # logs the bug of a page or an API, and responds with 500
+    PACKAGE / "cluster/replicas/replication/send_queue.py",  # raises it in the stream's task
     # A value is read back before it is sent, and the application's validators may raise anything.
-    PACKAGE / "client" / "serialization.py",
-    PACKAGE / "client" / "producer" / "declaring.py",
-    PACKAGE / "client" / "schemas" / "writing.py",
-    PACKAGE / "schemas" / "codec" / "reviewing.py",
-    PACKAGE / "streams" / "schemas.py",
+    PACKAGE / "client/serialization.py",
+    PACKAGE / "client/producer/declaring.py",
+    PACKAGE / "client/schemas/writing.py",
+    PACKAGE / "common/schemas/codec/reviewing.py",
+    PACKAGE / "streams/schemas.py",
 }
-MAY_PRINT = PACKAGE / "cli"
+MAY_PRINT = ("ottla.cli.", "simulation.report")
 MAY_WARN = {  # Any new warning breaks the programs that turn warnings into errors; log it instead.
-    PACKAGE / "celery" / "_internal" / "routing.py",  # as kombu's own transports do
+    PACKAGE / "celery/_internal/routing.py",  # as kombu's own transports do
 }
 FOUND_BY_CONVENTION = {
     "ottla.__main__",
@@ -69,7 +66,8 @@ FOUND_BY_CONVENTION = {
     "ottla.django.management.commands.ottla_worker",
     "ottla.django.migrations.0001_initial",
     "ottla.django.models",
-    "ottla.loading.__main__",
+    "ottla.tools.loading.__main__",
+    "simulation.__main__",
 }
 
 
@@ -102,8 +100,8 @@ def read_modules(*folders: str) -> list[Module]:
     return found
 
 
-ALL = read_modules("ottla", "tests", "scripts", "benchmarks", "compat", "examples")
-OURS = [module for module in ALL if module.path.is_relative_to(PACKAGE)]
+ALL = read_modules("ottla", "simulation", "tests", "scripts", "benchmarks", "compat", "examples")
+OURS = [module for module in ALL if module.name.startswith(("ottla", "simulation"))]
 
 
 @cache
@@ -236,7 +234,7 @@ def test_only_the_command_line_prints() -> None:
     printed = [
         module.place(call)
         for module in OURS
-        if "print(" in module.text and not module.path.is_relative_to(MAY_PRINT)
+        if "print(" in module.text and not module.name.startswith(MAY_PRINT)
         for call in calls_of_print(module.tree)
     ]
 
@@ -251,7 +249,7 @@ def test_no_further_module_issues_warnings() -> None:
 
 def test_what_is_imported_from_our_folders_is_there() -> None:
     """Types are checked in the source alone, and changes do not run all benchmarks."""
-    folders = ("ottla", "tests", "benchmarks", "compat")
+    folders = ("ottla", "simulation", "tests", "benchmarks", "compat")
     missing = [
         f"{module.place(node)} {node.module}"
         for module in ALL

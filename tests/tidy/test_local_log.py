@@ -26,7 +26,6 @@ MENTION = re.compile(rf"log\s*\.({'|'.join(LOCAL_ONLY)})\b")
 MAY_USE_THE_LOCAL_LOG = (
     "storage/",
     "replication/",
-    "simulation/",
     "cluster/replicas/archive/",
     "cluster/replicas/compaction/",
     "cluster/replicas/erasure/",
@@ -49,7 +48,7 @@ MAY_USE_THE_LOCAL_LOG = (
     "cluster/replicas/partitions/lag_meter.py",
     "cluster/replicas/reads/reading.py",
     "cluster/serving/forwarding/repeats.py",
-    "backup/restore_cluster.py",  # writes logs
+    "tools/backup/restore_cluster.py",  # writes logs
 )
 
 

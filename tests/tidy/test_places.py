@@ -19,7 +19,7 @@ from ottla.model.topic_names import (
 )
 from tests.repository import ROOT
 
-NOT_IN_PRODUCTION = {"simulation", "testing", "v1"}
+NOT_IN_PRODUCTION = {"testing", "v1"}
 
 STORES = re.compile(
     r"file_system\.replace\(|\bopen\(.*create=True|(objects|store)\.put|\.write_(bytes|text)\("
@@ -43,7 +43,7 @@ PLACES = {
     "caches": (),
     "key indexes": ("storage/keys/index_file.py",),
     "the archive": (
-        "backup/restore_archive.py",
+        "tools/backup/restore_archive.py",
         "cluster/replicas/archive/cutting.py",
         "cluster/replicas/archive/repairer.py",
     ),
@@ -68,31 +68,31 @@ PLACES = {
     "internal topics of stream applications": (),
     "local state of stream applications": ("streams/erasing.py", "streams/instance.py"),
     "tables of loaders": (
-        "loading/dead_letters.py",
-        "loading/ledger.py",
-        "loading/migration.py",
-        "loading/row_origins.py",
+        "tools/loading/dead_letters.py",
+        "tools/loading/ledger.py",
+        "tools/loading/migration.py",
+        "tools/loading/row_origins.py",
     ),
-    "backups": ("backup/capture.py", "backup/store.py"),
+    "backups": ("tools/backup/capture.py", "tools/backup/store.py"),
 }
 
 OTHERS = {
     "It creates topics that the user names, and that an erasure can name.": (
-        "backup/interim.py",
-        "backup/restore_deleted.py",
-        "backup/restore_topic.py",
+        "tools/backup/interim.py",
+        "tools/backup/restore_deleted.py",
+        "tools/backup/restore_topic.py",
         "celery/_internal/topics.py",
         "cli/topic/copy_target.py",
         "cli/topic/run.py",
         "client/admin/admin.py",
         "client/admin/queues.py",
         "client/admin/topics.py",
-        "console/topic_changes.py",
+        "tools/console/topic_changes.py",
         "controller/requests.py",
         "eventsourcing/topic.py",
-        "kafka/admin/create_topics.py",
-        "mirror/preflight.py",
-        "mirror/target.py",
+        "broker/kafka/admin/create_topics.py",
+        "tools/mirror/preflight.py",
+        "tools/mirror/target.py",
     ),
     "It writes the user's own file or database, or files that end with the command.": (
         "cli/records/output_file.py",
@@ -103,11 +103,11 @@ OTHERS = {
         "tables/writing.py",
     ),
     "It stores offsets, times, checksums or metadata.": (
-        "backup/attempt.py",
-        "backup/erasures.py",
-        "backup/lease.py",
-        "backup/location.py",
-        "backup/restore_cluster.py",
+        "tools/backup/attempt.py",
+        "tools/backup/erasures.py",
+        "tools/backup/lease.py",
+        "tools/backup/location.py",
+        "tools/backup/restore_cluster.py",
         "cli/doctor/bundle.py",
         "cli/server/archive.py",
         "client/admin/backup_reports.py",
@@ -118,7 +118,7 @@ OTHERS = {
         "cluster/replicas/archive/objects.py",
         "controller/raft/journal.py",
         "controller/raft/snapshots.py",
-        "runtime/witness.py",
+        "common/runtime/witness.py",
         "storage/compaction/key_hashes.py",
         "storage/directory/arrival_checkpoint.py",
         "storage/directory/checkpoints.py",
@@ -147,22 +147,22 @@ OTHERS = {
         "cli/deployment/workstation.py",
         "cli/server/secure.py",
         "cli/server/up.py",
-        "cli/tools/certs_create.py",
-        "connect/jars.py",
-        "connect/login.py",
-        "connect/plugin.py",
-        "connect/secrets.py",
-        "grpc_api/tls_relay.py",
-        "mirror/kafka/properties.py",
-        "schemas/protoc.py",
-        "security/broker_secret.py",
+        "cli/certs/create.py",
+        "tools/connect/jars.py",
+        "tools/connect/login.py",
+        "tools/connect/plugin.py",
+        "tools/connect/secrets.py",
+        "broker/grpc/tls_relay.py",
+        "tools/mirror/kafka/properties.py",
+        "common/schemas/protoc.py",
+        "common/security/broker_secret.py",
     ),
     "It only carries out what its callers ask.": (
-        "runtime/directory_store.py",
-        "runtime/open_files.py",
-        "runtime/posix.py",
-        "runtime/retrying_files.py",
-        "runtime/threaded_store.py",
+        "common/runtime/directory_store.py",
+        "common/runtime/open_files.py",
+        "common/runtime/posix.py",
+        "common/runtime/retrying_files.py",
+        "common/runtime/threaded_store.py",
     ),
 }
 

@@ -11,15 +11,16 @@ from importlib import import_module
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 
-from ottla.runtime.private_names import PRIVATE_NAMES, has_name
+from ottla.common.runtime.private_names import PRIVATE_NAMES, has_name
 from tests.repository import ROOT
 
 PACKAGE = ROOT / "ottla"
+OURS = ("ottla", "simulation")
 UNCHECKED = (
     "ottla.v1.",
-    "ottla.wire.messages.",
+    "ottla.common.wire.messages.",
     "ottla.controller.raft.",  # checks the exact version of PySyncObj
-    "ottla.simulation.faults.planted.",  # plants bugs in Ottla's own objects
+    "simulation.faults.planted.",  # plants bugs in Ottla's own objects
 )
 
 PRIVATE = r"_(?!ottla_)[A-Za-z]\w*"
@@ -40,7 +41,7 @@ KNOWN = NEED_NO_CHECK | set(re.findall(r"\w+", str(PRIVATE_NAMES)))
 def sources():
     modules = {
         ".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts): path
-        for path in PACKAGE.rglob("*.py")
+        for path in (*PACKAGE.rglob("*.py"), *ROOT.glob("simulation/**/*.py"))
     }
     return {
         name: path.read_text() for name, path in modules.items() if not name.startswith(UNCHECKED)
@@ -71,8 +72,8 @@ def is_ours(name, module, depth=2):
 def test_private_names_that_ottla_imports_reads_or_sets_are_listed():
     unlisted = set()
     for module, text in sources().items():
-        foreign = " ".join(each for each in imports_of(module) if not each.startswith("ottla"))
-        code = re.sub(r"``.*?``|\bottla\.[\w.]+", "", text)
+        foreign = " ".join(each for each in imports_of(module) if not each.startswith(OURS))
+        code = re.sub(r"``.*?``|\b(ottla|simulation)\.[\w.]+", "", text)
         names = {*USED.findall(code), *re.findall(rf"\b{PRIVATE}", foreign)} - KNOWN
         unlisted |= {f"{module}: {name}" for name in names if not is_ours(name, module)}
 
@@ -81,7 +82,7 @@ def test_private_names_that_ottla_imports_reads_or_sets_are_listed():
 
 def may_extend_a_library(module):
     libraries = {each.partition(".")[0] for each in imports_of(module)} - sys.stdlib_module_names
-    base = r"\w" if libraries - {"ottla", "msgspec"} else r"[a-z]+\."
+    base = r"\w" if libraries - {*OURS, "msgspec"} else r"[a-z]+\."
     return re.search(rf"\nclass \w+\({base}", sources()[module])
 
 

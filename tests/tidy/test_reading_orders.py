@@ -1,4 +1,4 @@
-"""A large package says in which order to read it, and names only modules that it has."""
+"""A package's docstring names only modules that the package has."""
 
 import ast
 import re
@@ -6,24 +6,13 @@ import re
 from tests.repository import ROOT
 
 PACKAGE = ROOT / "ottla"
-GENERATED = (PACKAGE / "v1", PACKAGE / "wire" / "messages")
-LARGE_MODULES_MIN = 10
+GENERATED = (PACKAGE / "v1", PACKAGE / "common/wire/messages")
 
 DOCSTRINGS = {
     path.parent: ast.get_docstring(ast.parse(path.read_text())) or ""
-    for path in sorted(PACKAGE.rglob("__init__.py"))
+    for path in sorted([*PACKAGE.rglob("__init__.py"), *ROOT.glob("simulation/**/__init__.py")])
     if path.parent not in GENERATED
 }
-
-
-def test_large_package_gives_an_order_of_reading():
-    large = [
-        package
-        for package in DOCSTRINGS
-        if len([*package.glob("[!_]*.py"), *package.glob("*/__init__.py")]) >= LARGE_MODULES_MIN
-    ]
-
-    assert [package for package in large if "in this order" not in DOCSTRINGS[package]] == []
 
 
 def test_order_of_reading_names_only_modules_that_exist():

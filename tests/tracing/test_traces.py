@@ -190,7 +190,7 @@ def test_broker_that_does_not_trace_imports_nothing():
         with Producer(broker.grpc_address) as producer:
             producer.send_and_wait("web", b"x", headers=SAMPLED)
 
-        assert "ottla.tracing.switch" in broker.stderr()
+        assert "ottla.common.tracing.switch" in broker.stderr()
         assert "opentelemetry" not in broker.stderr()
 
 

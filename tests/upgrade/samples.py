@@ -26,9 +26,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from ottla.config.fill_settings import FILL_ENABLE
-from ottla.config.topic_settings import QUOTED_KEYS
-from ottla.runtime.posix import PosixFileSystem
+from ottla.common.config.brokers.fill_settings import FILL_ENABLE
+from ottla.common.config.topic_settings import QUOTED_KEYS
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 from ottla.storage.directory.copy_detection import ORIGINAL_FILE
 from ottla.testing.broker_process import Launcher

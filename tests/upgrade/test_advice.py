@@ -6,7 +6,7 @@ The brokers are those of the latest release, on the data of the release before i
 import pytest
 
 from ottla.client.blocking import Admin
-from ottla.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
+from ottla.common.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.controller.erasures import reached_topics
 from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
 from ottla.model.administration import ConfigChange, ConfigOperation
@@ -57,7 +57,9 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         with pytest.raises(OttlaError) as early:
             new.check_level({new.key: "1"}, sample.level)
         blocked = str(early.value)
-        assert command == user.copy("config/topic_setting.py", "cluster finish-upgrade", blocked)
+        assert command == user.copy(
+            "common/config/topic_setting.py", "cluster finish-upgrade", blocked
+        )
         with pytest.raises(OttlaError) as early:
             reached_topics(ClusterImage(cluster_id="", metadata_level=sample.level), ["web"])
         blocked = str(early.value)
@@ -68,7 +70,9 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         )
 
         with user.resolving(
-            "health/cluster_checks.py:check_versions", "cluster finish-upgrade", "metadata level"
+            "tools/health/cluster_checks.py:check_versions",
+            "cluster finish-upgrade",
+            "metadata level",
         ) as advice:
             assert "cannot be downgraded" in advice.remedy
             assert advice.arguments()[:2] == command[:2]

@@ -16,7 +16,7 @@ import pytest
 from ottla.client import Admin, ConfigChange, ConfigOperation, ConfigResource, Producer, blocking
 from ottla.client.addresses import parse_addresses
 from ottla.client.rpc import call
-from ottla.config.fill_settings import FILL_ENABLE
+from ottla.common.config.brokers.fill_settings import FILL_ENABLE
 from ottla.model.errors import AuthenticationError, OttlaError, TopicAuthorizationError
 from ottla.model.metadata_levels import LEVEL_MIN
 from ottla.model.replacing import replace

@@ -18,7 +18,7 @@ from ottla.client import SchemaMismatchError
 from ottla.client.schemas.deriving import json_schema
 from ottla.client.schemas.errors import IncompatibleSchemaError
 from ottla.client.serialization import deserializer_for, to_bytes
-from ottla.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.errors import InvalidSchemaError
 from tests.values.topic import REJECTIONS, Topic, assert_same
 
 T = TypeVar("T")

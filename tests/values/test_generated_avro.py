@@ -6,7 +6,7 @@ import json
 import fastavro
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 
-from ottla.schemas.model import SchemaType
+from ottla.common.schemas.model import SchemaType
 from tests.values.avro_schemas import AvroSchemas, plain
 from tests.values.topic import (
     CONFLUENT,

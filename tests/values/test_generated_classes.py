@@ -9,7 +9,7 @@ import fastavro
 import pytest
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 
-from ottla.schemas.codec.json_values import field_names
+from ottla.common.schemas.codec.json_values import field_names
 from tests.values.classes import AWKWARD, Classes
 from tests.values.topic import (
     CONFLUENT,

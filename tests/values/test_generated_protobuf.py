@@ -3,7 +3,7 @@
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from google.protobuf.json_format import Parse
 
-from ottla.schemas.model import SchemaType
+from ottla.common.schemas.model import SchemaType
 from tests.values.protobuf_schemas import ProtobufSchemas, message_class, text_of
 from tests.values.topic import (
     CONFLUENT,

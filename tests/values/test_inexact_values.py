@@ -23,8 +23,8 @@ from ottla.client.schemas.json_encoding import json_encoder
 from ottla.client.schemas.topic_schemas import version_of
 from ottla.client.serialization import to_bytes
 from ottla.client.settings import ProducerSettings
-from ottla.schemas import checks
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas import checks
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.values.classes import MOMENT, Size
 from tests.values.different_values import DIFFERENT, IMPORTS, Doubled, Login, Payment, Tip, builders
 from tests.values.topic import Topic

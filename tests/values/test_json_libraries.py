@@ -9,9 +9,9 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.json_schema import json_of
-from ottla.schemas.codec.json_values import json_reader, write_json
-from ottla.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.codec.json_schema import json_of
+from ottla.common.schemas.codec.json_values import json_reader, write_json
+from ottla.common.schemas.errors import InvalidSchemaError
 from tests.schemas.codec.small_schemas import json_schema, model, of, rejects
 from tests.values.test_examples import Cleanup
 from tests.values.test_plain_json import A, Either, Level, Model, Renamed, Texts, Unknown, Wide

@@ -7,8 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from ottla.schemas.checks import added_logical_types
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.checks import added_logical_types
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import array, logical, model, of, protobuf, record, rejects
 from tests.values.test_reading_types import DAY, ID, E, read
 from tests.values.topic import Topic, assert_same

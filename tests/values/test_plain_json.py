@@ -12,8 +12,8 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.json_values import json_reader, renames_fields, write_json
-from ottla.schemas.codec.shapes import shape_of
+from ottla.common.schemas.codec.json_values import json_reader, renames_fields, write_json
+from ottla.common.schemas.codec.shapes import shape_of
 from tests.schemas.codec.small_schemas import model, of, rejects
 from tests.values.topic import assert_same
 

@@ -11,8 +11,8 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
-from ottla.schemas.codec.json_values import json_reader, write_json
+from ottla.common.schemas.codec.base import DecodingLimitError, SchemaMismatchError
+from ottla.common.schemas.codec.json_values import json_reader, write_json
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

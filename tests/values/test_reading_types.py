@@ -11,7 +11,7 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.base import SchemaMismatchError, VersionsNeededError
+from ottla.common.schemas.codec.base import SchemaMismatchError, VersionsNeededError
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

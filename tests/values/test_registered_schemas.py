@@ -17,8 +17,8 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.message_factory import GetMessageClass
 
 from ottla.client import SchemaMismatchError
-from ottla.record import varint
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.record import varint
+from ottla.common.schemas.codec.framing import prefix_of
 from tests.values.protobuf_schemas import message_class, text_of
 from tests.values.topic import CONFLUENT, CONTEXT, Topic, assert_same
 

@@ -20,9 +20,9 @@ from ottla.client.schemas.reading import SchemaLookups, SchemaPendingError, Type
 from ottla.client.schemas.writing import SchemaWriter
 from ottla.client.serialization import deserializer_for, to_bytes
 from ottla.client.settings import ConsumerSettings, ProducerSettings
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import CompatibilityLevel, ResolvedSchema, Schema, SchemaVersion
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import CompatibilityLevel, ResolvedSchema, Schema, SchemaVersion
 from tests.client.schemas.fake_registry import Subjects
 
 EXAMPLES = int(os.environ.get("OTTLA_VALUE_EXAMPLES", "100"))

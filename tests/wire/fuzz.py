@@ -12,8 +12,8 @@ import sys
 import time
 from random import Random
 
-from ottla.wire import codec
-from ottla.wire.malformed import MalformedError
+from ottla.common.wire import codec
+from ottla.common.wire.malformed import MalformedError
 from tests.wire.mutations import mutated
 from tests.wire.random_messages import Kind, all_requests, all_responses, make
 

@@ -22,11 +22,11 @@ from kio.schema.index import schema_name_map
 from kio.serial import entity_reader, entity_writer
 from kio.static.constants import EntityType
 
-from ottla.wire import codec
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
-from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
-from ottla.wire.schema import Message
+from ottla.common.wire import codec
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.messages.consumer_protocol_assignment import ConsumerProtocolAssignment
+from ottla.common.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
+from ottla.common.wire.schema import Message
 
 _BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
 _UNSIGNED_BITS = {"uint16": 16, "uint32": 32}

@@ -7,10 +7,10 @@ from random import Random
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from ottla.wire import codec
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.plan import FORMATS, SIZES, is_within
-from ottla.wire.schema import Field, Message
+from ottla.common.wire import codec
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.plan import FORMATS, SIZES, is_within
+from ottla.common.wire.schema import Field, Message
 
 
 class Kind(NamedTuple):

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from ottla.wire import codec
-from ottla.wire.messages.api_versions import ApiVersionsResponse
+from ottla.common.wire import codec
+from ottla.common.wire.messages.api_versions import ApiVersionsResponse
 from tests.wire import kio_messages
 from tests.wire.kio_messages import Kind, Maker
 

@@ -8,11 +8,18 @@ from uuid import UUID
 
 import pytest
 
-from ottla.wire import codec
-from ottla.wire.messages import fetch, join_group, metadata, offset_fetch, produce, sync_group
-from ottla.wire.plan import is_within
-from ottla.wire.schema import Message
-from ottla.wire.writer import BY_REFERENCE_BYTES_MIN
+from ottla.common.wire import codec
+from ottla.common.wire.messages import (
+    fetch,
+    join_group,
+    metadata,
+    offset_fetch,
+    produce,
+    sync_group,
+)
+from ottla.common.wire.plan import is_within
+from ottla.common.wire.schema import Message
+from ottla.common.wire.writer import BY_REFERENCE_BYTES_MIN
 from tests.wire.random_messages import all_requests, all_responses, make
 
 KINDS = [*all_requests(), *all_responses()]

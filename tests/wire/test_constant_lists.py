@@ -1,12 +1,12 @@
 """A list that is encoded once gives the same bytes as a plain one."""
 
-from ottla.wire.codec import write_message
-from ottla.wire.messages.metadata import (
+from ottla.common.wire.codec import write_message
+from ottla.common.wire.messages.metadata import (
     MetadataResponse,
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from ottla.wire.writer import ConstantList
+from ottla.common.wire.writer import ConstantList
 
 
 def response(name, partitions):

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.model.errors import OttlaError, UnsupportedVersionError
-from ottla.wire import frames
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_request, read_response, response_class
-from ottla.wire.frames import (
+from ottla.common.wire import frames
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_request, read_response, response_class
+from ottla.common.wire.frames import (
     EncodedResponse,
     RequestCodec,
     RequestHeader,
     UnsupportedRequestError,
     write_request_frame,
 )
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages import api_versions, fetch, heartbeat
-from ottla.wire.messages.catalogue import APIS
-from ottla.wire.messages.produce import ProduceRequest
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.messages import api_versions, fetch, heartbeat
+from ottla.common.wire.messages.catalogue import APIS
+from ottla.common.wire.messages.produce import ProduceRequest
+from ottla.model.errors import OttlaError, UnsupportedVersionError
 
 
 def frame(*parts: bytes) -> memoryview:

@@ -7,10 +7,10 @@ from uuid import UUID
 
 import pytest
 
-from ottla.wire import group_records as records
-from ottla.wire.group_records import KEY_CLASSES, VALUE_CLASSES, RecordKey, RecordValue
-from ottla.wire.malformed import MalformedError
-from ottla.wire.plan import is_within
+from ottla.common.wire import group_records as records
+from ottla.common.wire.group_records import KEY_CLASSES, VALUE_CLASSES, RecordKey, RecordValue
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.plan import is_within
 from tests.wire.random_messages import make_of
 
 TOPIC_ID = UUID(int=0x1112131415161718191A1B1C1D1E1F20)

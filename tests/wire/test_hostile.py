@@ -14,12 +14,12 @@ from random import Random
 
 import pytest
 
-from ottla.kafka.network.dispatch import WIRE_CONTROL_FRAME_BYTES_MAX
+from ottla.broker.kafka.network.dispatch import WIRE_CONTROL_FRAME_BYTES_MAX
+from ottla.common.wire import codec
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.messages import fetch, metadata, produce
+from ottla.common.wire.schema import Message
 from ottla.model.limits import REQUEST_BYTES_MAX, WIRE_REQUEST_ELEMENTS_MAX
-from ottla.wire import codec
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages import fetch, metadata, produce
-from ottla.wire.schema import Message
 from tests.wire.mutations import mutated
 from tests.wire.random_messages import all_requests, make
 

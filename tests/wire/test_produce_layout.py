@@ -4,8 +4,8 @@ from uuid import UUID
 
 import pytest
 
-from ottla.wire.codec import write_message
-from ottla.wire.messages.produce import (
+from ottla.common.wire.codec import write_message
+from ottla.common.wire.messages.produce import (
     LeaderIdAndEpoch,
     NodeEndpoint,
     PartitionProduceData,
@@ -15,7 +15,7 @@ from ottla.wire.messages.produce import (
     TopicProduceData,
     TopicProduceResponse,
 )
-from ottla.wire.produce_layout import produce_layout
+from ottla.common.wire.produce_layout import produce_layout
 
 pytestmark = pytest.mark.parametrize("version", range(3, 14))
 

@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from ottla.wire.group_records import OffsetCommitKey
-from ottla.wire.messages import fetch, join_group, metadata, produce
-from ottla.wire.plan import is_within
+from ottla.common.wire.group_records import OffsetCommitKey
+from ottla.common.wire.messages import fetch, join_group, metadata, produce
+from ottla.common.wire.plan import is_within
 
 
 def test_defaults_are_those_of_kafkas_schema() -> None:
@@ -53,14 +53,14 @@ def test_message_has_no_other_attributes() -> None:
 
 def test_messages_are_imported_when_they_are_needed() -> None:
     program = (
-        "import sys; from ottla.wire import frames;"
-        "print(sorted(name for name in sys.modules if name.startswith('ottla.wire.messages.')))"
+        "import sys; from ottla.common.wire import frames;"
+        "print(sorted(name for name in sys.modules if '.wire.messages.' in name))"
     )
     done = subprocess.run(
         [sys.executable, "-c", program], capture_output=True, text=True, check=True
     )
 
-    assert done.stdout.strip() == "['ottla.wire.messages.catalogue']"
+    assert done.stdout.strip() == "['ottla.common.wire.messages.catalogue']"
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.wire.malformed import MalformedError
-from ottla.wire.varint import put_uvarint, read_uvarint
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.varint import put_uvarint, read_uvarint
 
 EDGES = [0, 1, 127, 128, 16_383, 16_384, 2**21 - 1, 2**21, 2**28 - 1, 2**28, 2**32 - 1]
 

@@ -2,7 +2,7 @@
 //
 //     java -cp 'jars/*:classes' Bank BOOTSTRAP TOPIC ACCOUNTS PARTITIONS TRANSACTIONAL_ID
 //
-// It prints what ottla/testing/transfers.py describes.
+// It prints what compat/exactly_once/transfers.py describes.
 
 import java.util.HashMap;
 import java.util.Map;

@@ -28,8 +28,8 @@ from compat.object_stores import CLOUD_VARIABLES, SeaweedFs
 from compat.polling import holds_within
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.model.wording import as_size
-from ottla.runtime.stores import open_blocking_store
 from ottla.testing.cluster_processes import ClusterProcesses
 
 OTTLA = (sys.executable, "-m", "ottla")

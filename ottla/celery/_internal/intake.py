@@ -27,9 +27,9 @@ from ottla.client.job_origins import origin_of_delivery
 from ottla.client.tasks import ClientTasks
 from ottla.client.worker.consumer import ShareConsumer
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome
+from ottla.common.runtime.cache import Cache
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError, RequestTimedOutError
-from ottla.runtime.cache import Cache
-from ottla.runtime.waiting import wait_for_event
 
 ACCEPTED_MAX: Final = 20_000
 """Accepted records that are remembered: far more than can be unconfirmed when a leader fails."""

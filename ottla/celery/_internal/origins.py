@@ -21,8 +21,8 @@ from celery._state import get_current_worker_task
 from ottla.celery._internal.names import Layout
 from ottla.celery._internal.requests import ToQueue
 from ottla.client.job_origins import origin_of
-from ottla.erasing.fields import fields_of
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.fields import fields_of
+from ottla.common.erasing.origins import Origin
 
 _PROPERTY: Final = "ottla_origin"
 _RECEIVED_MAX: Final = 10_000

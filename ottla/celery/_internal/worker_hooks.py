@@ -20,8 +20,8 @@ from celery import signals
 from celery._state import _get_active_apps
 from celery.exceptions import WorkerLostError
 
+from ottla.common.runtime.private_names import UnsupportedVersionError, require_private_names
 from ottla.model.errors import OttlaError
-from ottla.runtime.private_names import UnsupportedVersionError, require_private_names
 
 _worker_pids: Final[set[int]] = set()
 _DEATHS: Final = (WorkerLostError, SystemExit, KeyboardInterrupt)

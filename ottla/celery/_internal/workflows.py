@@ -36,7 +36,7 @@ from ottla.celery._internal.result_keys import KeyBackend, despite_soft_limit, f
 from ottla.client.job_origins import origin_of
 from ottla.client.result_records import JobEnd, Progress, progress_of
 from ottla.client.results import Watch
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.origins import Origin
 from ottla.model.errors import MessageTooLargeError, OriginErasedError
 
 _log = logging.getLogger("ottla.celery")

@@ -11,7 +11,7 @@ import click
 from ottla.cli.access.commands import force_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option
-from ottla.config.quantities import quota_of
+from ottla.common.config.quantities import quota_of
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.quotas import ALL_KEYS
 

@@ -8,9 +8,6 @@ from typing import Final
 
 from msgspec import Struct, to_builtins
 
-from ottla.backup.archive_repair import PartitionRepair, ranges_of
-from ottla.backup.leaders import PARTITIONS_AT_ONCE, Leaders
-from ottla.backup.store import open_backups
 from ottla.cli.admin_call import with_admin
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
@@ -18,6 +15,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.cli.status_line import StatusLine
 from ottla.client.admin.admin import Admin
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.archive_repair import (
     FROM_REPLICA,
     FROM_STORE,
@@ -28,7 +26,9 @@ from ottla.model.archive_repair import (
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import as_size, counted, named
-from ottla.runtime.bounded_map import for_each
+from ottla.tools.backup.archive_repair import PartitionRepair, ranges_of
+from ottla.tools.backup.leaders import PARTITIONS_AT_ONCE, Leaders
+from ottla.tools.backup.store import open_backups
 
 _SOURCES: Final = {FROM_STORE: "the other objects", FROM_REPLICA: "the leader's disk"}
 

@@ -13,7 +13,7 @@ from ottla.cli.arguments import AtTime, parse_broker_ids, parse_configs, parse_s
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option, yes_option
-from ottla.config.quantities import duration_ms_of
+from ottla.common.config.quantities import duration_ms_of
 from ottla.model.errors import InvalidConfigError
 from ottla.model.store_location import parse_location
 

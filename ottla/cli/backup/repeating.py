@@ -12,12 +12,6 @@ from typing import Final, NoReturn
 
 from msgspec import Struct
 
-from ottla.backup.capture import create_backup
-from ottla.backup.location import FOLLOW_INTERVAL_S, follow_erasures
-from ottla.backup.maintenance import Pruner
-from ottla.backup.manifest import Manifest
-from ottla.backup.repeating import Repetition
-from ottla.backup.store import backups_in
 from ottla.cli.arguments import AtTime
 from ottla.cli.backup.run import private_files, report
 from ottla.cli.client_loop import in_words_of_the_command_line, run_client
@@ -28,13 +22,19 @@ from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import REPORTS_TOPIC, report_backups
 from ottla.client.producer.producer import Producer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.memory import keep_freed_memory
+from ottla.common.runtime.objects import StoreUnavailableError
+from ottla.common.runtime.stores import open_blocking_store
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.runtime.threaded_store import DaemonThreads
 from ottla.model.errors import OttlaError
-from ottla.runtime.memory import keep_freed_memory
-from ottla.runtime.objects import StoreUnavailableError
-from ottla.runtime.stores import open_blocking_store
-from ottla.runtime.system_clock import SystemClock
-from ottla.runtime.threaded_store import DaemonThreads
+from ottla.tools.backup.capture import create_backup
+from ottla.tools.backup.location import FOLLOW_INTERVAL_S, follow_erasures
+from ottla.tools.backup.maintenance import Pruner
+from ottla.tools.backup.manifest import Manifest
+from ottla.tools.backup.repeating import Repetition
+from ottla.tools.backup.store import backups_in
 
 REPORT_DELIVERY_MS: Final = 10_000
 """The next backup reports again, so a report is not retried for the usual two minutes."""

@@ -11,19 +11,6 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ottla.backup.archive_selection import ArchiveSelection
-from ottla.backup.archive_source import archive_directories, archived_erasures, find_archive
-from ottla.backup.erasures import current_image
-from ottla.backup.location import Location
-from ottla.backup.metadata import Layout, lowered_settings
-from ottla.backup.restore_archive import ArchiveWriter, archived_topics
-from ottla.backup.restore_cluster import restore_cluster
-from ottla.backup.restore_deleted import Replaced, restore_deleted
-from ottla.backup.restore_erasures import Decisions
-from ottla.backup.restore_groups import offsets_in
-from ottla.backup.restore_topic import restore_topic
-from ottla.backup.selection import Selection
-from ottla.backup.store import BackupStore, open_backups
 from ottla.cli.admin_call import with_admin
 from ottla.cli.backup.run import private_files
 from ottla.cli.confirmation import confirm_stakes
@@ -34,6 +21,10 @@ from ottla.cli.server.archive import checked_location, store_location
 from ottla.cli.server.local_voters import voters_of
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
+from ottla.common.runtime.memory import keep_freed_memory
+from ottla.common.runtime.open_files import OpenFiles
+from ottla.common.runtime.posix import PosixFileSystem, open_files_limit
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.controller.registration import BROKER_ID_MAX
 from ottla.model.erasures import Erasure
 from ottla.model.errors import (
@@ -44,11 +35,20 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.wording import as_size, as_time, counted, named, plural
-from ottla.runtime.memory import keep_freed_memory
-from ottla.runtime.open_files import OpenFiles
-from ottla.runtime.posix import PosixFileSystem, open_files_limit
-from ottla.runtime.system_clock import SystemClock
 from ottla.storage.directory.quorum_voters import as_text
+from ottla.tools.backup.archive_selection import ArchiveSelection
+from ottla.tools.backup.archive_source import archive_directories, archived_erasures, find_archive
+from ottla.tools.backup.erasures import current_image
+from ottla.tools.backup.location import Location
+from ottla.tools.backup.metadata import Layout, lowered_settings
+from ottla.tools.backup.restore_archive import ArchiveWriter, archived_topics
+from ottla.tools.backup.restore_cluster import restore_cluster
+from ottla.tools.backup.restore_deleted import Replaced, restore_deleted
+from ottla.tools.backup.restore_erasures import Decisions
+from ottla.tools.backup.restore_groups import offsets_in
+from ottla.tools.backup.restore_topic import restore_topic
+from ottla.tools.backup.selection import Selection
+from ottla.tools.backup.store import BackupStore, open_backups
 
 
 class Target(Struct, frozen=True, kw_only=True):

@@ -8,24 +8,24 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from ottla.backup import maintenance
-from ottla.backup.errors import DamagedBackupError, MissingBackupError
-from ottla.backup.manifest import Manifest, TopicBackup
-from ottla.backup.store import open_backups, spare_name
 from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import ByteCount, print_json, print_table, say
 from ottla.cli.status_line import Progress
+from ottla.common.runtime.memory import keep_freed_memory
 from ottla.model.errors import OttlaError
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import as_size, as_time, counted, named, plural
-from ottla.runtime.memory import keep_freed_memory
 from ottla.storage.chunks.chunk import Chunk
+from ottla.tools.backup import maintenance
+from ottla.tools.backup.errors import DamagedBackupError, MissingBackupError
+from ottla.tools.backup.manifest import Manifest, TopicBackup
+from ottla.tools.backup.store import open_backups, spare_name
 
 if TYPE_CHECKING:
-    from ottla.backup.capture import Created
+    from ottla.tools.backup.capture import Created
 
 _ONLY_THE_OWNER: Final = 0o077
 
@@ -51,8 +51,8 @@ def private_files() -> Iterator[None]:
 
 def create(connection: Connection, directory: str, *, full: bool, as_json: bool) -> None:
     """Create a backup, and report its size."""
-    from ottla.backup.capture import create_backup  # noqa: PLC0415 -- brings gRPC along
     from ottla.cli.admin_call import with_admin  # noqa: PLC0415
+    from ottla.tools.backup.capture import create_backup  # noqa: PLC0415 -- brings gRPC along
 
     keep_freed_memory()  # otherwise every response begins with page faults
     store = open_backups(directory)

@@ -13,7 +13,6 @@ from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.stakes.settings import Values, changes_of, of_settings
 from ottla.client.admin.values import ClusterDescription, PartitionDescription, ReportedLog
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import (
@@ -27,6 +26,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.wording import counted, named
+from ottla.tools.stakes.settings import Values, changes_of, of_settings
 
 LINKED_WITHIN_S: Final = 10.0
 """A voter asks again every second or so whether it is let in."""

@@ -11,8 +11,8 @@ from ottla.cli.cluster.status_output import print_status, print_status_json
 from ottla.cli.connection import Connection
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
-from ottla.health.status import ClusterStatus, read_status
 from ottla.model.errors import OttlaError
+from ottla.tools.health.status import ClusterStatus, read_status
 
 _HOME_AND_CLEAR: Final = "\x1b[H\x1b[2J\x1b[3J"
 

@@ -31,16 +31,16 @@ from typing import Final
 
 from ottla.cli.output import print_facts, print_json, print_table, say
 from ottla.client.admin.servers import Server, are_groups
-from ottla.health.status import (
+from ottla.model.ids import NO_BROKER
+from ottla.model.limits import REPORTED_LOGS_MAX
+from ottla.model.wording import named
+from ottla.tools.health.status import (
     BrokerStatus,
     ClusterStatus,
     CopyStatus,
     KeptStatus,
     PartitionStatus,
 )
-from ottla.model.ids import NO_BROKER
-from ottla.model.limits import REPORTED_LOGS_MAX
-from ottla.model.wording import named
 
 LISTED_MAX: Final = 20
 

@@ -18,12 +18,12 @@ from ottla.cli.connect.options import name_argument, worker_option
 from ottla.cli.failure import require_unix
 from ottla.cli.metrics_port import parse_listen_address
 from ottla.cli.options import json_option, yes_option
-from ottla.config.addresses import PORT_MAX, Address
-from ottla.config.quantities import size_bytes_of
-from ottla.connect import mirror, postgres
-from ottla.connect.worker import HEAP_DEFAULT, for_all_clients
-from ottla.connect.worker_client import PORT_DEFAULT
+from ottla.common.config.addresses import PORT_MAX, Address
+from ottla.common.config.quantities import size_bytes_of
 from ottla.model.limits import KIB, MIB
+from ottla.tools.connect import mirror, postgres
+from ottla.tools.connect.worker import HEAP_DEFAULT, for_all_clients
+from ottla.tools.connect.worker_client import PORT_DEFAULT
 
 
 def _parse_heap(context: click.Context, parameter: click.Parameter, text: str) -> str:

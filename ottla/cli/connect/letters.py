@@ -12,12 +12,12 @@ from ottla.cli.connect.run import explained
 from ottla.cli.failure import CommandError
 from ottla.cli.output import cell_of, print_json, print_table, say
 from ottla.client.admin.offset_sets import OffsetSet
-from ottla.connect import loaders
-from ottla.connect.errors import ConnectError
-from ottla.connect.reports import report
-from ottla.connect.secrets import secrets_directory
-from ottla.connect.worker_client import WorkerClient
 from ottla.model.wording import counted, duration
+from ottla.tools.connect import loaders
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.reports import report
+from ottla.tools.connect.secrets import secrets_directory
+from ottla.tools.connect.worker_client import WorkerClient
 
 _ALL: Final = ((0, 2**63 - 1),)
 _RESENT_WITHIN_S: Final = 60.0

@@ -13,15 +13,15 @@ from ottla.cli.connect.run import add, check_database, explained, refuse_remote_
 from ottla.cli.connect.snapshot import await_end
 from ottla.cli.output import printable, say
 from ottla.cli.status_line import StatusLine
-from ottla.connect import loaders
-from ottla.connect.errors import ClusterUnavailableError, ConnectError
-from ottla.connect.problems import FAILURES, problems_of
-from ottla.connect.reports import report
-from ottla.connect.secrets import secrets_directory, values_in
-from ottla.connect.tasks import RUNNING
-from ottla.connect.worker_client import WorkerClient
 from ottla.model import replacing
 from ottla.model.wording import counted, named
+from ottla.tools.connect import loaders
+from ottla.tools.connect.errors import ClusterUnavailableError, ConnectError
+from ottla.tools.connect.problems import FAILURES, problems_of
+from ottla.tools.connect.reports import report
+from ottla.tools.connect.secrets import secrets_directory, values_in
+from ottla.tools.connect.tasks import RUNNING
+from ottla.tools.connect.worker_client import WorkerClient
 
 _LOOK_EVERY_S: Final = 1.0
 _STANDSTILL_MAX_S: Final = 20.0

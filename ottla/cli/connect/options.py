@@ -2,7 +2,7 @@
 
 import click
 
-from ottla.connect.worker_client import URL_DEFAULT
+from ottla.tools.connect.worker_client import URL_DEFAULT
 
 worker_option = click.option(
     "--worker",

@@ -15,17 +15,17 @@ import msgspec
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table, say
-from ottla.config.text import NotTextError, decode_text
-from ottla.connect import loaders, mirror, postgres, secrets
-from ottla.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
-from ottla.connect.masks import with_earlier_masks
-from ottla.connect.plugin import PACKAGE
-from ottla.connect.problems import all_warnings, progress_of, state_of
-from ottla.connect.reports import Report, all_reports, report
-from ottla.connect.secrets import secrets_directory
-from ottla.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
-from ottla.connect.worker_client import WorkerClient
+from ottla.common.config.text import NotTextError, decode_text
 from ottla.model.wording import as_size, counted, named
+from ottla.tools.connect import loaders, mirror, postgres, secrets
+from ottla.tools.connect.errors import ConnectError, UnknownConnectorError, WorkerUnavailableError
+from ottla.tools.connect.masks import with_earlier_masks
+from ottla.tools.connect.plugin import PACKAGE
+from ottla.tools.connect.problems import all_warnings, progress_of, state_of
+from ottla.tools.connect.reports import Report, all_reports, report
+from ottla.tools.connect.secrets import secrets_directory
+from ottla.tools.connect.tasks import FAILED, RUNNING, ConnectorStatus, Task
+from ottla.tools.connect.worker_client import WorkerClient
 
 _NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """What can begin the name of a topic, and be the name of a folder."""

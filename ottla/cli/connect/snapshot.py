@@ -13,13 +13,19 @@ from rich.markup import escape
 from ottla.cli.connect.run import explained
 from ottla.cli.output import printable, say
 from ottla.cli.status_line import StatusLine
-from ottla.connect import postgres
-from ottla.connect.errors import ConnectError, UnknownConnectorError
-from ottla.connect.reports import report
-from ottla.connect.secrets import secrets_directory
-from ottla.connect.snapshots import REQUEST, Snapshot, predates_progress, snapshot_in, with_request
-from ottla.connect.tasks import RUNNING, ConnectorStatus
-from ottla.connect.worker_client import WorkerClient
+from ottla.tools.connect import postgres
+from ottla.tools.connect.errors import ConnectError, UnknownConnectorError
+from ottla.tools.connect.reports import report
+from ottla.tools.connect.secrets import secrets_directory
+from ottla.tools.connect.snapshots import (
+    REQUEST,
+    Snapshot,
+    predates_progress,
+    snapshot_in,
+    with_request,
+)
+from ottla.tools.connect.tasks import RUNNING, ConnectorStatus
+from ottla.tools.connect.worker_client import WorkerClient
 
 _LOOK_EVERY_S: Final = 1.0
 _STANDSTILL_MAX_S: Final = 120.0

@@ -21,29 +21,35 @@ from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.metrics_port import serve_metrics
 from ottla.cli.output import print_json, say
 from ottla.client.profile import PROFILE_VARIABLE, Profile, client_files, load_profile
-from ottla.config.addresses import Address
-from ottla.connect.cluster_login import java_settings
-from ottla.connect.errors import ConnectError
-from ottla.connect.jars import cache_directory, install_jars
-from ottla.connect.java import find_java
-from ottla.connect.login import login_settings
-from ottla.connect.metrics import ConnectMetrics
-from ottla.connect.plugin import build_plugin
-from ottla.connect.restarts import Failure, Restarts
-from ottla.connect.secrets import make_folder, redact, secrets_directory, stored_values, values_in
-from ottla.connect.worker import (
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.child_process import describe_exit
+from ottla.common.runtime.process_clock import ProcessClock
+from ottla.model.limits import CONNECT_START_TIMEOUT_MS
+from ottla.model.replacing import replace
+from ottla.tools.connect.cluster_login import java_settings
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.jars import cache_directory, install_jars
+from ottla.tools.connect.java import find_java
+from ottla.tools.connect.login import login_settings
+from ottla.tools.connect.metrics import ConnectMetrics
+from ottla.tools.connect.plugin import build_plugin
+from ottla.tools.connect.restarts import Failure, Restarts
+from ottla.tools.connect.secrets import (
+    make_folder,
+    redact,
+    secrets_directory,
+    stored_values,
+    values_in,
+)
+from ottla.tools.connect.worker import (
     WorkerPlan,
     WorkerProcess,
     command,
     for_all_clients,
     write_properties,
 )
-from ottla.connect.worker_client import URL_DEFAULT, WorkerClient
-from ottla.model.limits import CONNECT_START_TIMEOUT_MS
-from ottla.model.replacing import replace
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.child_process import describe_exit
-from ottla.runtime.process_clock import ProcessClock
+from ottla.tools.connect.worker_client import URL_DEFAULT, WorkerClient
 
 KAFKA_DEFAULT: Final = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 """The Kafka ports of the brokers that ``ottla up`` starts: one that lives is enough."""

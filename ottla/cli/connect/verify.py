@@ -15,15 +15,15 @@ from ottla.cli.connect.load import await_loaded, name_beside
 from ottla.cli.connect.run import explained
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, printable, say
-from ottla.connect import loaders, postgres, secrets
-from ottla.connect.errors import ConnectError
-from ottla.connect.reports import report
-from ottla.connect.worker_client import WorkerClient
-from ottla.loading import destination
-from ottla.loading.changes import reason_of
-from ottla.loading.comparison import SUSPECTS_MAX, Comparison, Outcome
-from ottla.loading.ledger import Entry, Ledger
+from ottla.common.postgresql.changes import reason_of
 from ottla.model.wording import counted, named
+from ottla.tools.connect import loaders, postgres, secrets
+from ottla.tools.connect.errors import ConnectError
+from ottla.tools.connect.reports import report
+from ottla.tools.connect.worker_client import WorkerClient
+from ottla.tools.loading import destination
+from ottla.tools.loading.comparison import SUSPECTS_MAX, Comparison, Outcome
+from ottla.tools.loading.ledger import Entry, Ledger
 
 _ROWS_SHOWN: Final = 20
 """For each table."""

@@ -15,12 +15,12 @@ from typing import Final
 from ottla.cli.connect.run import explained, without_secrets
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.connect import mirror
-from ottla.connect.errors import ClusterUnavailableError
-from ottla.connect.positions import blockers_of_groups, blockers_of_producers
-from ottla.connect.tasks import RUNNING
-from ottla.connect.worker_client import WorkerClient
 from ottla.model.wording import named
+from ottla.tools.connect import mirror
+from ottla.tools.connect.errors import ClusterUnavailableError
+from ottla.tools.connect.positions import blockers_of_groups, blockers_of_producers
+from ottla.tools.connect.tasks import RUNNING
+from ottla.tools.connect.worker_client import WorkerClient
 
 _LOOK_EVERY_S: Final = 1.0
 

@@ -21,12 +21,12 @@ from ottla.cli.deployment.lineage import check_may_install, is_same_plan
 from ottla.cli.deployment.plan import authority_prefix
 from ottla.client.admin.admin import Admin
 from ottla.client.errors import BrokerUnavailableError, NoResponseError
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.security.certificates import expiry_ms
+from ottla.common.security.identity import INSTALLER
 from ottla.model.administration import BrokerDescription
 from ottla.model.errors import OttlaError, PolicyViolationError
 from ottla.model.ids import NO_BROKER
-from ottla.security.certificates import expiry_ms
-from ottla.security.identity import INSTALLER
 
 
 def installer_admin(cluster: Cluster, authorities: Path, credential: Path) -> Admin:

@@ -21,7 +21,6 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Final
 
-from ottla.backup.store import open_backups
 from ottla.cli.deployment.backup_plan import (
     BACKUP_METRICS_PORT,
     BACKUP_USER,
@@ -41,9 +40,10 @@ from ottla.cli.deployment.machine import Machine
 from ottla.cli.deployment.unit import SANDBOX
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import OttlaError
 from ottla.model.wording import duration
+from ottla.tools.backup.store import open_backups
 
 FIRST_BACKUP_PATIENCE_S: Final = 20.0
 """Enough to meet a mistake. The first backup of a large cluster takes much longer to complete."""

@@ -22,15 +22,15 @@ from ottla.cli.deployment.machine import Machine
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.cli.server.ports import Endpoint, check_port
-from ottla.config.addresses import Address
-from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.registry_settings import REGISTRY_PORT_DEFAULT
+from ottla.common.runtime.listening import EVERY_ADDRESS
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.security.certificates import expiry_ms
+from ottla.common.security.expiry import day
+from ottla.common.security.identity import BROKER_NAME_PREFIX
 from ottla.model.server_plan import server_number
 from ottla.model.wording import duration
-from ottla.runtime.listening import EVERY_ADDRESS
-from ottla.runtime.posix import PosixFileSystem
-from ottla.security.certificates import expiry_ms
-from ottla.security.expiry import day
-from ottla.security.identity import BROKER_NAME_PREFIX
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, read_meta_properties
 
 CLOCK_DIFFERENCE_MAX_MS: Final = 60_000

@@ -24,7 +24,7 @@ from ottla.cli.deployment.join_file import (
 from ottla.cli.deployment.layout import Layout
 from ottla.cli.deployment.plan import Round
 from ottla.cli.failure import CommandError, require_unix
-from ottla.config.quantities import duration_ms_of
+from ottla.common.config.quantities import duration_ms_of
 
 DAYS_DEFAULT: Final = 730
 DAYS_MAX: Final = 825

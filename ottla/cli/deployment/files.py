@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.host import IS_UNIX
+from ottla.common.runtime.host import IS_UNIX
 
 PUBLIC: Final = 0o644
 FOR_GROUP: Final = 0o640

@@ -12,7 +12,7 @@ from typing import Final
 from ottla.cli.deployment.join_file import Cluster
 from ottla.cli.deployment.layout import Installation
 from ottla.cli.failure import CommandError
-from ottla.security.expiry import DAY_MS
+from ottla.common.security.expiry import DAY_MS
 
 FOUNDER: Final = 1
 """The number of a plan's first server."""

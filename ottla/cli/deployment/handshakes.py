@@ -9,8 +9,8 @@ from typing import Final
 
 from cryptography import x509
 
-from ottla.config.addresses import Address
-from ottla.security.hosts import verify_hosts
+from ottla.common.config.addresses import Address
+from ottla.common.security.hosts import verify_hosts
 
 HANDSHAKE_TIMEOUT_S: Final = 3.0
 RELOADED_WITHIN_S: Final = 20.0

@@ -63,14 +63,14 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import forget_reports
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.security.certificates import checked_credential, expiry_ms
+from ottla.common.security.identity import INSTALLER
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.model.server_plan import IDS_PER_SERVER, server_number
 from ottla.model.wording import counted
-from ottla.runtime.posix import PosixFileSystem
-from ottla.security.certificates import checked_credential, expiry_ms
-from ottla.security.identity import INSTALLER
 from ottla.storage.directory.claim import claim_directory
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, remember_voters
 

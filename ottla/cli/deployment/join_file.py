@@ -18,12 +18,12 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ottla.cli.deployment.backup_plan import BACKUP_USER, Backups, BackupSecrets
 from ottla.cli.failure import CommandError
+from ottla.common.security.certificates import checked_authorities, checked_credential, note_in
+from ottla.common.security.identity import BROKER_NAME_PREFIX, INSTALLER
 from ottla.model.errors import InvalidConfigError
 from ottla.model.ids import BrokerId
 from ottla.model.server_plan import IDS_PER_SERVER, SERVERS_MAX
 from ottla.model.wording import why_invalid
-from ottla.security.certificates import checked_authorities, checked_credential, note_in
-from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER
 
 BROKERS_PER_SERVER_MAX: Final = 32
 """A join file has a certificate for each."""

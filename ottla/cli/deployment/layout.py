@@ -26,13 +26,13 @@ from ottla.cli.deployment.join_file import (
 )
 from ottla.cli.failure import CommandError
 from ottla.cli.server.options import Sources, load
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BadConfigurationError
-from ottla.config.registry_settings import REGISTRY_PORT_DEFAULT
-from ottla.config.sources import Found, settings_in_file
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BadConfigurationError
+from ottla.common.config.brokers.registry_settings import REGISTRY_PORT_DEFAULT
+from ottla.common.config.brokers.sources import Found, settings_in_file
+from ottla.common.security.identity import BROKER_NAME_PREFIX, INSTALLER_PRINCIPAL
 from ottla.model.ids import BrokerId
 from ottla.model.limits import MIB
-from ottla.security.identity import BROKER_NAME_PREFIX, INSTALLER_PRINCIPAL
 
 USER: Final = "ottla"
 UNIT: Final = "ottla-server.service"

@@ -19,8 +19,8 @@ from ottla.cli.deployment.backup_plan import BACKUP_USER
 from ottla.cli.deployment.layout import BACKUP_UNIT, UNIT, USER, Layout, brokers_that_fit
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker_count import usable_cores
-from ottla.runtime.memory import memory_limit_bytes
-from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.common.runtime.memory import memory_limit_bytes
+from ottla.common.security.identity import BROKER_NAME_PREFIX
 
 PROGRAM_TIMEOUT_S: Final = 180.0
 """The timeout of a program, which is twice as long as the unit may take to stop."""

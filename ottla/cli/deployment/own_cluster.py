@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ottla.cli.deployment.layout import GRPC_PORT, Installation, Layout, first_addresses
 from ottla.client.profile import Profile
-from ottla.security.identity import INSTALLER
+from ottla.common.security.identity import INSTALLER
 
 
 def profile_of_root(installation: Installation, layout: Layout) -> Profile:

@@ -25,6 +25,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec import UNSET, Struct
 
+from ottla.cli.certs.create import AUTHORITY_DAYS_MIN
 from ottla.cli.deployment.backup_plan import BACKUP_USER, BackupSecrets
 from ottla.cli.deployment.join_file import (
     ANCESTORS_MAX,
@@ -37,11 +38,10 @@ from ottla.cli.deployment.join_file import (
 )
 from ottla.cli.deployment.lineage import Revision
 from ottla.cli.failure import CommandError
-from ottla.cli.tools.certs_create import AUTHORITY_DAYS_MIN
+from ottla.common.security.certificates import Authority, Credential
+from ottla.common.security.identity import INSTALLER
 from ottla.model.limits import REPLICAS_FOR_FAILOVER
 from ottla.model.replacing import replace
-from ottla.security.certificates import Authority, Credential
-from ottla.security.identity import INSTALLER
 from ottla.storage.uuid_text import uuid_to_text
 
 Round = Literal[1, 2, 3]

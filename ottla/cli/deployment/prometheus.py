@@ -15,13 +15,13 @@ from importlib import resources
 from pathlib import Path
 from typing import Final
 
+from ottla.cli.certs.create import AUTHORITY_DAYS_MIN
 from ottla.cli.deployment.backup_plan import BACKUP_METRICS_PORT
 from ottla.cli.deployment.files import PRIVATE, write_file
 from ottla.cli.deployment.join_file import Cluster
 from ottla.cli.deployment.layout import HTTP_PORT, SCRAPER
-from ottla.cli.tools.certs_create import AUTHORITY_DAYS_MIN
-from ottla.config.addresses import Address
-from ottla.security.certificates import Authority
+from ottla.common.config.addresses import Address
+from ottla.common.security.certificates import Authority
 
 DIRECTORY: Final = "prometheus"
 _DIRECTORY_MODE: Final = 0o700

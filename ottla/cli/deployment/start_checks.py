@@ -18,18 +18,18 @@ from ottla.cli.deployment.checks import check_has_data, not_writable
 from ottla.cli.deployment.layout import USER, Layout, broker_settings
 from ottla.cli.failure import CommandError
 from ottla.cli.server.options import load
-from ottla.config.archive_settings import ARCHIVE_LOCATION
-from ottla.config.settings import SETTINGS
-from ottla.config.sources import Found
-from ottla.config.values import FilePath
+from ottla.common.config.brokers.archive_settings import ARCHIVE_LOCATION
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.brokers.sources import Found
+from ottla.common.config.brokers.values import FilePath
+from ottla.common.runtime.objects import StoreError
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.stores import open_blocking_store
+from ottla.common.security.broker_secret import load_secret
+from ottla.common.security.certificates import checked_credential, expiry_ms
+from ottla.common.security.expiry import day
+from ottla.common.security.identity import BROKER_NAME_PREFIX
 from ottla.model.errors import InvalidConfigError, OttlaError
-from ottla.runtime.objects import StoreError
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.stores import open_blocking_store
-from ottla.security.broker_secret import load_secret
-from ottla.security.certificates import checked_credential, expiry_ms
-from ottla.security.expiry import day
-from ottla.security.identity import BROKER_NAME_PREFIX
 from ottla.storage.directory.checkpoints import read_meta_properties
 
 

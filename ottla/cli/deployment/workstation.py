@@ -39,10 +39,10 @@ from ottla.cli.deployment.prometheus import write_prometheus_files
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.profile import load_profile, profile_file
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.security.expiry import DAY_MS, day
 from ottla.model.errors import InvalidConfigError
 from ottla.model.replacing import replace
-from ottla.security.expiry import DAY_MS, day
 
 ROUND_POLL_S: Final = 0.5
 _DIRECTORY_MODE: Final = 0o700

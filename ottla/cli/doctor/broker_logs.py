@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import BrokerAddress, ClusterDescription
-from ottla.health.collect import AT_ONCE
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import ClusterAuthorizationError, OttlaError
-from ottla.runtime.bounded_map import for_each
+from ottla.tools.health.collect import AT_ONCE
 from ottla.v1 import cluster_pb2
 
 

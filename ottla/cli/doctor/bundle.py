@@ -1,7 +1,8 @@
 """Writes all facts and findings as JSON, for a bug report.
 
 A bundle holds no records, users, rules, keys or credentials. Values of broker settings are filtered
-by :mod:`ottla.health.public_settings`, and log events by :mod:`ottla.runtime.recent_events`.
+by :mod:`ottla.tools.health.public_settings`, and log events by
+:mod:`ottla.common.runtime.recent_events`.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from pathlib import Path
 
 from ottla import __version__
 from ottla.cli.doctor.broker_logs import BrokerLog
-from ottla.health.checks import examine
-from ottla.health.facts import Facts
-from ottla.health.finding import Finding
-from ottla.health.public_settings import shown
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
+from ottla.tools.health.checks import examine
+from ottla.tools.health.facts import Facts
+from ottla.tools.health.finding import Finding
+from ottla.tools.health.public_settings import shown
 
 
 def write_bundle(path: Path, facts: Facts, logs: Mapping[int, BrokerLog]) -> None:

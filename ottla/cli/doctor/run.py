@@ -1,4 +1,4 @@
-"""``ottla doctor``: runs the checks of :mod:`ottla.health` and prints the findings."""
+"""``ottla doctor``: runs the checks of :mod:`ottla.tools.health` and prints the findings."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from ottla.cli.doctor.planned_servers import has_plan, planned_servers
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.client.admin.admin import Admin
-from ottla.health.checks import examine
-from ottla.health.collect import ANSWER_TIMEOUT_S, Collector
-from ottla.health.facts import Facts
-from ottla.health.finding import Finding, Severity
 from ottla.model.replacing import replace
 from ottla.model.wording import counted, named
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import ANSWER_TIMEOUT_S, Collector
+from ottla.tools.health.facts import Facts
+from ottla.tools.health.finding import Finding, Severity
 
 _PRIVATE: Final = (
     "\nif the servers have private addresses that this machine cannot reach, repeat this command "

@@ -13,7 +13,7 @@ from ottla.cli.arguments import time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option, yes_option
 from ottla.cli.schema_registry import schema_registry_option
-from ottla.config.quantities import duration_ms_of
+from ottla.common.config.quantities import duration_ms_of
 
 if TYPE_CHECKING:
     from ottla.cli.erase.key_file import GivenKey

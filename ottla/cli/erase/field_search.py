@@ -6,11 +6,11 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.client.schemas.decoder import Decoded, RecordDecoder
-from ottla.erasing.fields import fields_of, plain_content
+from ottla.common.erasing.fields import fields_of, plain_content
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import Record
 from ottla.model.erasure_requests import TopicSelection
 from ottla.model.wording import counted, named
-from ottla.record.batch import RecordBatch
-from ottla.record.records import Record
 
 KNOWN_PATHS_MAX: Final = 100
 """The fields that are remembered for the message about a misspelt one."""

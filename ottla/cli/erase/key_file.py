@@ -12,7 +12,7 @@ from typing import BinaryIO, Final, NamedTuple
 import msgspec
 
 from ottla.cli.failure import CommandError
-from ottla.config.text import NotTextError, decode_text
+from ottla.common.config.text import NotTextError, decode_text
 from ottla.model.limits import MIB
 from ottla.model.wording import as_size, why_invalid
 

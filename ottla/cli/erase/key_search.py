@@ -10,10 +10,10 @@ from ottla.cli.erase.key_file import GivenKey
 from ottla.cli.erase.key_forms import Spelling, is_searchable, stored_spellings, typed_spellings
 from ottla.cli.failure import CommandError
 from ottla.client.schemas.decoder import RecordDecoder
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import Record, iterate_records, record_bytes
+from ottla.common.schemas.codec.framing import frame_of
 from ottla.model.wording import counted, named, plural
-from ottla.record.batch import RecordBatch
-from ottla.record.records import Record, iterate_records, record_bytes
-from ottla.schemas.codec.framing import frame_of
 
 SEARCHED_KEYS_MAX: Final = 8
 """For more keys, reading the records is quicker than searching a batch for each key."""

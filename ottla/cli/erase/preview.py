@@ -22,8 +22,11 @@ from ottla.client.admin.pieces import read_pieces
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import start_offsets
 from ottla.client.admin.values import TopicDescription
-from ottla.erasing.decoding import ContentDecoder, StoredSchemas
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.erasures import Erasure, PartitionReach, TopicReach
 from ottla.model.errors import (
@@ -34,9 +37,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.topic_names import no_partition_error
-from ottla.record.batch import RecordBatch
-from ottla.record.records import Record, iterate_records
-from ottla.runtime.bounded_map import for_each
 
 PARTITIONS_AT_ONCE: Final = 16
 

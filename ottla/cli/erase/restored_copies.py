@@ -4,8 +4,8 @@ from collections.abc import Collection, Sequence
 
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
-from ottla.config.lineage import INTERIM_PREFIX, Lineage
-from ottla.config.topic_settings import RESTORE_SOURCE
+from ottla.common.config.lineage import INTERIM_PREFIX, Lineage
+from ottla.common.config.topic_settings import RESTORE_SOURCE
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.model.wording import named

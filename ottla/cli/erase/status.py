@@ -11,7 +11,6 @@ from dataclasses import asdict
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ottla.backup.erased_copies import HeldBackups, Locations
 from ottla.cli.admin_call import with_admin
 from ottla.cli.connection import Connection
 from ottla.cli.output import print_facts, print_json, printable, say
@@ -19,12 +18,13 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.backup_reports import REPORTS_TOPIC, last_report
 from ottla.client.admin.erasures import describe_holders
 from ottla.client.admin.session import session_of
-from ottla.config.topic_settings import MIRROR_SOURCE
+from ottla.common.config.topic_settings import MIRROR_SOURCE
+from ottla.common.runtime.backoff import Backoff
 from ottla.model.administration import ConfigResource
 from ottla.model.erasure_requests import ErasureStatus, Holder, HolderKind
 from ottla.model.errors import OttlaError
 from ottla.model.wording import as_time, counted, named, plural
-from ottla.runtime.backoff import Backoff
+from ottla.tools.backup.erased_copies import HeldBackups, Locations
 
 LISTED_MAX: Final = 20
 """Without ids, only so many of the completed erasures are shown."""

@@ -19,14 +19,14 @@ from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_no_members
 from ottla.client.admin.lags import COORDINATOR_TIMEOUT_S, GroupLag, lags_of_groups
-from ottla.client.admin.stakes.deletions import of_deleting_offsets, of_deleting_share_group
-from ottla.client.admin.stakes.settings import changes_of, of_settings
 from ottla.client.errors import PartialFailureError
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import missed_text
 from ottla.model.wording import counted, named, plural
+from ottla.tools.stakes.deletions import of_deleting_offsets, of_deleting_share_group
+from ottla.tools.stakes.settings import changes_of, of_settings
 
 
 def list_(

@@ -23,7 +23,7 @@ from ottla.cli.records.schema_choice import (
     schema_options,
 )
 from ottla.cli.schema_registry import schema_registry_option
-from ottla.config.quantities import duration_ms_of
+from ottla.common.config.quantities import duration_ms_of
 from ottla.model.keys import ABSENT, OFFSET_MAX
 from ottla.model.limits import BATCH_BYTES_MAX
 

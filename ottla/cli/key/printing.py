@@ -12,9 +12,9 @@ from ottla.cli.records.format import Decodings, Template, json_writer
 from ottla.cli.records.record_json import encode_fields
 from ottla.client import KeyRecord
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.common.record.batch import TimestampType
+from ottla.common.record.records import Record
 from ottla.model.keys import shown_key
-from ottla.record.batch import TimestampType
-from ottla.record.records import Record
 
 
 class Printer:

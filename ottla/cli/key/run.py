@@ -22,12 +22,12 @@ from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.records.schema_encoding import find_schemas, load_encoding
 from ottla.client import ANY, Admin, Keys
 from ottla.client.admin.key_sample import recent_record
+from ottla.common.record.builder import Headers
+from ottla.common.record.records import Record
+from ottla.common.schemas.codec.framing import frame_of
 from ottla.model.errors import ConflictError, OttlaError, OutcomeUnknownError, TopicReplacedError
 from ottla.model.keys import ABSENT, HISTORY_RECORDS_DEFAULT, LISTED_KEYS_MAX, shown_key
 from ottla.model.wording import duration
-from ottla.record.builder import Headers
-from ottla.record.records import Record
-from ottla.schemas.codec.framing import frame_of
 
 IS_ABSENT: Final = 3
 CONFLICT: Final = 4

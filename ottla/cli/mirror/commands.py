@@ -100,8 +100,8 @@ def run(
     command continues, on any machine.
     """
     from ottla.cli.mirror import running  # noqa: PLC0415 -- brings gRPC along
-    from ottla.mirror.origin import Options  # noqa: PLC0415
-    from ottla.mirror.settings import Selection  # noqa: PLC0415
+    from ottla.tools.mirror.origin import Options  # noqa: PLC0415
+    from ottla.tools.mirror.settings import Selection  # noqa: PLC0415
 
     options = Options(registry, tuple(each.pattern for each in groups))
     running.run(connection, address, config, Selection(topics), options, check=check)

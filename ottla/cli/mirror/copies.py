@@ -17,13 +17,13 @@ from ottla.cli.mirror.sources import Schemas, open_source
 from ottla.cli.output import print_json, print_table, printable, say
 from ottla.cli.status_line import Progress
 from ottla.client.admin.admin import Admin
-from ottla.mirror.group_status import GroupState
-from ottla.mirror.promotion import Promotion, promote
-from ottla.mirror.status import TopicStatus
-from ottla.mirror.survey import Survey, survey
-from ottla.mirror.target import Copy, Target
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.wording import duration, named
+from ottla.tools.mirror.group_status import GroupState
+from ottla.tools.mirror.promotion import Promotion, promote
+from ottla.tools.mirror.status import TopicStatus
+from ottla.tools.mirror.survey import Survey, survey
+from ottla.tools.mirror.target import Copy, Target
 
 
 class _Scope(NamedTuple):

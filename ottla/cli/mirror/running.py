@@ -15,15 +15,15 @@ from ottla.cli.mirror.sources import Schemas, open_source
 from ottla.cli.output import printable, say
 from ottla.cli.status_line import StatusLine
 from ottla.client.admin.admin import Admin
-from ottla.mirror.origin import Options
-from ottla.mirror.preflight import preflight
-from ottla.mirror.running import Mirror
-from ottla.mirror.settings import Selection
-from ottla.mirror.source import Source
-from ottla.mirror.target import Target
+from ottla.common.runtime.memory import keep_freed_memory
 from ottla.model.errors import OttlaError
 from ottla.model.wording import as_size, counted
-from ottla.runtime.memory import keep_freed_memory
+from ottla.tools.mirror.origin import Options
+from ottla.tools.mirror.preflight import preflight
+from ottla.tools.mirror.running import Mirror
+from ottla.tools.mirror.settings import Selection
+from ottla.tools.mirror.source import Source
+from ottla.tools.mirror.target import Target
 
 SCHEMAS_INTERVAL_S: Final = 15.0
 

@@ -11,12 +11,12 @@ from ottla.cli.schema.copying import SOURCE_VARIABLES
 from ottla.cli.schema_registry import open_registry, other_registry
 from ottla.client.schemas.copy_plan import plan_copy
 from ottla.client.schemas.copying import RegistryCopy
-from ottla.mirror.errors import MirrorError
-from ottla.mirror.kafka.properties import Access, parse_servers, read_access
-from ottla.mirror.kafka.source import KafkaSource
 from ottla.model.errors import InvalidConfigError, OttlaError
 from ottla.model.replacing import replace
 from ottla.model.wording import named
+from ottla.tools.mirror.errors import MirrorError
+from ottla.tools.mirror.kafka.properties import Access, parse_servers, read_access
+from ottla.tools.mirror.kafka.source import KafkaSource
 
 SCHEMA_ID_GAP: Final = 1_000
 """Ids that are left free for schemas that the source gets later."""

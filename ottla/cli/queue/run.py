@@ -24,14 +24,14 @@ from ottla.client.admin.queue_retention import retention_warning
 from ottla.client.admin.queue_state import QueueDescription, scheduled_count
 from ottla.client.admin.resets import ResetPlan, plan_queue_reset
 from ottla.client.admin.size_limits import TopicUsage, find_usages
-from ottla.client.admin.stakes.deletions import of_deleting_queue
-from ottla.client.admin.stakes.settings import changes_of, of_settings
 from ottla.client.admin.transactions import find_blocking
-from ottla.config.topic_settings import MAX_TOPIC_BYTES
+from ottla.common.config.topic_settings import MAX_TOPIC_BYTES
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.wording import counted, duration, named
+from ottla.tools.stakes.deletions import of_deleting_queue
+from ottla.tools.stakes.settings import changes_of, of_settings
 
 COLUMNS: Final = ("queue", "waiting", "locked", "retrying", "dead", "oldest_seconds", "members")
 PARTITION_COLUMNS: Final = ("topic", "partition", "start", "waiting", "locked", "retrying")

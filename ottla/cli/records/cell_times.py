@@ -13,7 +13,13 @@ from datetime import date, datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from typing import Final, Literal
 
-from ottla.config.points_in_time import EPOCH, MILLISECOND, in_zone, iso_moment_of, plausible_ms
+from ottla.common.config.points_in_time import (
+    EPOCH,
+    MILLISECOND,
+    in_zone,
+    iso_moment_of,
+    plausible_ms,
+)
 
 UNITS_PER_SECOND: Final = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 

@@ -16,7 +16,7 @@ from typing import Final
 
 from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.column_types import ColumnType, ColumnTypes, Kind
-from ottla.config.quantities import POINT_OR_THOUSANDS
+from ottla.common.config.quantities import POINT_OR_THOUSANDS
 
 _TEXT: Final = ColumnType(("text",), is_nullable=True)
 _BOOLEANS: Final = dict.fromkeys(("true", "t", "yes", "y", "1"), "true") | dict.fromkeys(

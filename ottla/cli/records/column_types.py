@@ -14,8 +14,8 @@ from urllib.parse import unquote
 
 from msgspec import Struct
 
-from ottla.schemas import parsing
-from ottla.schemas.model import ResolvedSchema, SchemaType
+from ottla.common.schemas import parsing
+from ottla.common.schemas.model import ResolvedSchema, SchemaType
 
 type Kind = Literal[
     "text", "word", "boolean", "integer", "float", "decimal", "date", "timestamp",
@@ -92,7 +92,7 @@ def field_names(columns: Sequence[str], types: ColumnTypes) -> list[str]:
 
 
 def _of_avro(schema: ResolvedSchema) -> ColumnTypes:
-    from ottla.schemas.avro_schema import AvroSchema  # noqa: PLC0415 -- an optional library
+    from ottla.common.schemas.avro_schema import AvroSchema  # noqa: PLC0415 -- an optional library
 
     parsed = AvroSchema(schema)
 

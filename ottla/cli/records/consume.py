@@ -16,7 +16,7 @@ from ottla.cli.connection import Connection, connection_options
 from ottla.cli.large_imports import without_collections
 from ottla.cli.records.format import Template, format_option, json_writer, values_writer
 from ottla.cli.schema_registry import schema_registry_option
-from ottla.record.filters import RecordFilter
+from ottla.common.record.filters import RecordFilter
 
 
 @click.command

@@ -39,9 +39,9 @@ from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import has_frames
+from ottla.common.record.filters import RecordFilter
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
-from ottla.record.filters import RecordFilter
 
 RECORDS_AT_ONCE: Final = 10_000
 """Written with one system call, a few megabytes at most."""

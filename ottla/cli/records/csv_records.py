@@ -23,9 +23,9 @@ from ottla.cli.records.csv_layout import CsvOptions, Layout, detect_layout, show
 from ottla.cli.records.csv_totals import Totals, has_label
 from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_in
 from ottla.cli.records.record_json import InputRecord
+from ottla.common.record.declared_types import CSV_ROW, TYPES_HEADER
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
-from ottla.record.declared_types import CSV_ROW, TYPES_HEADER
 
 SAMPLE_LINES: Final = 100
 """Lines from which the layout is detected."""

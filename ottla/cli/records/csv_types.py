@@ -1,7 +1,7 @@
 """Finds the types of CSV columns for ``--typed``, from every cell of every file.
 
-``ottla.record.shapes`` recognises the cells, as it does for queries. An import also knows its
-options and the delimiter. It reads ``+5`` and ``05.3`` as numbers, NaN as missing, and a whole
+``ottla.common.record.shapes`` recognises the cells, as it does for queries. An import also knows
+its options and the delimiter. It reads ``+5`` and ``05.3`` as numbers, NaN as missing, and a whole
 number of 20 or more digits as an identifier. Times are rewritten only if the user describes them.
 """
 
@@ -19,9 +19,8 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import printable
 from ottla.cli.records.cells import CellFormat, Cells
 from ottla.cli.records.column_types import ColumnType, ColumnTypes, Kind
-from ottla.config.points_in_time import in_zone
-from ottla.model.wording import named
-from ottla.record.shapes import (
+from ottla.common.config.points_in_time import in_zone
+from ottla.common.record.shapes import (
     CODE,
     FORMATTED,
     MISSING,
@@ -32,6 +31,7 @@ from ottla.record.shapes import (
     format_of,
     shape_of,
 )
+from ottla.model.wording import named
 
 FILE_SPELLINGS_MAX: Final = 1_000_000
 """Values that are remembered for all columns together, in about 150 MiB."""

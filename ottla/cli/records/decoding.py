@@ -17,7 +17,7 @@ from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import Decoded, DecodedRecord, RecordDecoder
 from ottla.client.schemas.errors import NoSchemaRegistryError
 from ottla.client.schemas.record_files import check_decoded, undecided
-from ottla.record.filters import Content, RecordFilter
+from ottla.common.record.filters import Content, RecordFilter
 
 OPTIONAL_TIMEOUT_MS: Final = 4_000
 """How long records wait for a registry that the user did not ask for."""

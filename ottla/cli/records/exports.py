@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
+from ottla.common.record import tabular
 from ottla.model.wording import named
-from ottla.record import tabular
 
 _PARTS: Final = {
     tabular.KEY: "keys",

@@ -13,11 +13,11 @@ from ottla.cli.records.line_records import BadLineError, LineRecords
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.importing import RETENTION_SETTINGS, Import
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
+from ottla.common.record.batch import HEADER_BYTES
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, UnknownTopicOrPartitionError
 from ottla.model.limits import KIB, MIB
 from ottla.model.wording import counted, duration
-from ottla.record.batch import HEADER_BYTES
 
 SMALL_BYTES: Final = 64 * KIB
 """Smaller records are not checked: few topics have such a low limit, and brokers enforce it."""

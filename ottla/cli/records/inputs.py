@@ -48,9 +48,9 @@ from ottla.cli.records.lines import (
 )
 from ottla.cli.records.parquet_records import ParquetRecords
 from ottla.cli.records.record_json import decode_record
+from ottla.common.runtime.host import READ_BINARY
 from ottla.model.replacing import replace
 from ottla.model.wording import named
-from ottla.runtime.host import READ_BINARY
 
 STANDARD_INPUT: Final = "-"
 

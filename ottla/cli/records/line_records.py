@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.record_json import InputRecord
-from ottla.record.filters import field_texts
+from ottla.common.record.filters import field_texts
 
 Parse = Callable[[bytes], InputRecord | None]
 """Returns a line's record, or ``None`` for a blank line. The message of a :exc:`ValueError`

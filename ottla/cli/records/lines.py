@@ -26,7 +26,7 @@ from itertools import chain
 from typing import Final
 
 from ottla.cli.records.line_records import BadLineError
-from ottla.config.text import INVALID, text_decoder
+from ottla.common.config.text import INVALID, text_decoder
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
 
 READ_BYTES: Final = 256 * 1024

@@ -13,8 +13,8 @@ from ottla.cli.records.output_file import opened
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.schemas.decoder import NOT_DECODED
 from ottla.client.schemas.record_files import FILES, JsonLinesFile, cells_of
+from ottla.common.record.columns import columns_in
 from ottla.model.wording import counted
-from ottla.record.columns import columns_in
 
 
 class OutputTable:

@@ -17,9 +17,9 @@ from ottla.cli.records.line_records import (
 )
 from ottla.cli.records.parquet_folders import folder_texts
 from ottla.cli.records.record_json import InputRecord
+from ottla.common.record import tabular
+from ottla.common.record.builder import Headers
 from ottla.model.wording import counted, named
-from ottla.record import tabular
-from ottla.record.builder import Headers
 
 
 class ParquetRecords(LineRecords):

@@ -9,7 +9,7 @@ import stat
 import sys
 from typing import Final
 
-from ottla.runtime.host import IS_UNIX
+from ottla.common.runtime.host import IS_UNIX
 
 LOOK_INTERVAL_S: Final = 0.02
 

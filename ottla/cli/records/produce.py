@@ -20,10 +20,10 @@ from ottla.cli.records.cells import CellFormat
 from ottla.cli.records.csv_layout import CsvOptions
 from ottla.cli.records.inputs import STANDARD_INPUT, InputFormat, Syntax
 from ottla.cli.records.schema_choice import SchemaChoice, schema_options
-from ottla.config.quantities import duration_ms_of
+from ottla.common.config.quantities import duration_ms_of
+from ottla.common.record.builder import Headers
+from ottla.common.record.declared_types import TYPES_HEADER
 from ottla.model.acks import ACKS_DEFAULT
-from ottla.record.builder import Headers
-from ottla.record.declared_types import TYPES_HEADER
 
 COMPRESSIONS: Final = ("none", "gzip", "snappy", "lz4", "zstd")
 

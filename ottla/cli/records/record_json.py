@@ -31,11 +31,11 @@ from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
 
 import msgspec
 
-from ottla.config.points_in_time import plausible_field_ms
+from ottla.common.config.points_in_time import plausible_field_ms
+from ottla.common.record.builder import Headers
+from ottla.common.record.filters import is_same_json
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.wording import why_invalid
-from ottla.record.builder import Headers
-from ottla.record.filters import is_same_json
 
 if TYPE_CHECKING:
     from ottla.client.schemas.decoder import DecodedRecord

@@ -23,8 +23,8 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.client.schemas.topic_schemas import TopicSchemas, version_of
-from ottla.schemas.codec.framing import ID_HEADERS, Part, frame_of
-from ottla.schemas.writer_schema import WriterSchema
+from ottla.common.schemas.codec.framing import ID_HEADERS, Part, frame_of
+from ottla.common.schemas.writer_schema import WriterSchema
 
 _OPT_OUTS: Final[dict[Part, str]] = {"key": "--no-key-schema", "value": "--no-schema"}
 

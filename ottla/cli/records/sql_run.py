@@ -31,10 +31,10 @@ from ottla.cli.records.output_file import opened
 from ottla.cli.schema_registry import open_registry
 from ottla.cli.status_line import Progress
 from ottla.client.settings import SchemaSettings, read_settings
+from ottla.common.record.tabular import FORMULA_START, PLAIN_NUMBER, text_cell
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
-from ottla.record.tabular import FORMULA_START, PLAIN_NUMBER, text_cell
 from ottla.tables.cluster import Cluster
 from ottla.tables.json_rows import interval_text, json_texts, plain
 from ottla.tables.querying import run_query
@@ -242,7 +242,7 @@ def _cells(column: pa.Array, null: str) -> list[str]:
 
 
 def _csv_cells(column: pa.Array, *, is_exact: bool) -> pa.Array:
-    """Return cells like those of :func:`~ottla.record.tabular.text_cell`; null is empty."""
+    """Return cells like those of :func:`~ottla.common.record.tabular.text_cell`; null is empty."""
     texts, kind = _texts(column), column.type
     if not (_is_number(kind) or pa.types.is_boolean(kind) or pa.types.is_temporal(kind)):
         is_number = pc.match_substring_regex(texts, PLAIN_NUMBER)

@@ -19,11 +19,11 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.listing import version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
+from ottla.common.schemas.checks import added_logical_types
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import CompatibilityLevel, Reference, Schema, SchemaType, check_size
 from ottla.model.registry import Code
 from ottla.model.wording import counted, named
-from ottla.schemas.checks import added_logical_types
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import CompatibilityLevel, Reference, Schema, SchemaType, check_size
 
 
 class IncompatibleSchemaFileError(CommandError):

@@ -12,8 +12,8 @@ from ottla.cli.connection import Connection, connection_options
 from ottla.cli.options import json_option, yes_option
 from ottla.cli.schema.files import SchemaFile
 from ottla.cli.schema_registry import open_registry, schema_registry_option
+from ottla.common.schemas.model import CompatibilityLevel, SchemaType
 from ottla.model.registry import MODES, NUMBER_MAX
-from ottla.schemas.model import CompatibilityLevel, SchemaType
 
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import SchemaRegistry

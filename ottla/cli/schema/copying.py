@@ -20,8 +20,8 @@ from ottla.cli.status_line import StatusLine
 from ottla.client.schemas.copy_plan import CopyPlan, plan_copy
 from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.common.runtime.host import IS_UNIX
 from ottla.model.wording import counted
-from ottla.runtime.host import IS_UNIX
 
 SOURCE_VARIABLES: Final = "OTTLA_SOURCE_REGISTRY"
 

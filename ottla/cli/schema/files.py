@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 import click
 
 from ottla.cli.failure import CommandError
-from ottla.config.text import NotTextError, decode_text
-from ottla.schemas.model import SCHEMA_BYTES_MAX, SchemaType
+from ottla.common.config.text import NotTextError, decode_text
+from ottla.common.schemas.model import SCHEMA_BYTES_MAX, SchemaType
 
 STANDARD_INPUT: Final = "-"
 

@@ -15,8 +15,8 @@ from ottla.cli.output import print_json, print_table, printable, say, write_outp
 from ottla.cli.schema.files import SchemaFile
 from ottla.client.schemas.listing import Summary, latest_versions, summaries, version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
-from ottla.schemas.difference import differences, readable_lines
-from ottla.schemas.model import Schema
+from ottla.common.schemas.difference import differences, readable_lines
+from ottla.common.schemas.model import Schema
 
 _COLOURS: Final = {"-": "red", "+": "green", " ": None}
 

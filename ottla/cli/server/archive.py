@@ -17,16 +17,16 @@ from typing import Final
 from uuid import uuid4
 
 from ottla.cli.failure import CommandError
-from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.resolved_settings import resolve_topic_settings
-from ottla.config.sources import Found
+from ottla.common.config.brokers.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.sources import Found
+from ottla.common.config.resolved_settings import resolve_topic_settings
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.stores import open_blocking_store
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.store_location import parse_location
 from ottla.model.wording import as_size, duration
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.stores import open_blocking_store
 from ottla.storage.directory.checkpoints import read_meta_properties
 
 DEFAULT_DIRECTORY: Final = "archive"

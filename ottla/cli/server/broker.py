@@ -13,7 +13,7 @@ import click
 
 from ottla.cli.server.lean_imports import lean_imports
 from ottla.cli.server.options import Sources, data_option, load, source_options
-from ottla.config.sources import Found
+from ottla.common.config.brokers.sources import Found
 
 
 @click.command

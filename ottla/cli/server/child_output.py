@@ -16,7 +16,7 @@ import json
 import re
 from typing import BinaryIO, Final
 
-from ottla.runtime.syslog import with_priority
+from ottla.common.runtime.syslog import with_priority
 
 _LEVEL: Final = re.compile(rb'[\d:.]{12} ([A-Z]+) |\{"ts":"[^"]*","level":"([a-z]+)"')
 _CONTINUATION: Final = b"  | "

@@ -8,19 +8,19 @@ from functools import partial
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from ottla.config.addresses import Address
-from ottla.config.entrances import console_needs_login
-from ottla.http.asgi import PAGE_FAILED
+from ottla.broker.http.port.asgi import PAGE_FAILED
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.entrances import console_needs_login
+from ottla.common.runtime.logging import emit
 from ottla.model.extras import how_to_install
-from ottla.runtime.logging import emit
 
 if TYPE_CHECKING:
+    from ottla.broker.http.port.asgi import Application, Message, Receive, Send
     from ottla.broker.lifecycle import Broker
     from ottla.client.schemas.registry import SchemaRegistry
     from ottla.client.settings import ConnectionOptions
-    from ottla.config.broker_config import BrokerConfig
-    from ottla.console.clients import Credentials, Reach
-    from ottla.http.asgi import Application, Message, Receive, Send
+    from ottla.common.config.brokers.broker_config import BrokerConfig
+    from ottla.tools.console.clients import Credentials, Reach
 
 _RESTART: Final = (
     "Ottla was reinstalled or removed while this broker was running, so the console cannot be "
@@ -66,8 +66,8 @@ def unavailable(reason: str) -> Application:
 
 def console_at(config: BrokerConfig, ports: Callable[[], Ports | None]) -> Application:
     """Create the console of the broker with these ports."""
-    from ottla.console.application import console  # noqa: PLC0415
-    from ottla.console.clients import Reach  # noqa: PLC0415
+    from ottla.tools.console.application import console  # noqa: PLC0415
+    from ottla.tools.console.clients import Reach  # noqa: PLC0415
 
     def reach() -> Reach | None:
         if (found := ports()) is None:
@@ -99,7 +99,7 @@ def _own_registry(
 ) -> SchemaRegistry:
     """Return a client of this broker's registry. Its advertised URL may not work from here."""
     from ottla.client.schemas.registry import SchemaRegistry  # noqa: PLC0415
-    from ottla.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
+    from ottla.tools.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
 
     options: dict[str, Any] = user._asdict() if user.username else {}
     url = f"http://{_local(listen)}"
@@ -115,7 +115,7 @@ def _own_registry(
 
 def _other_registry(config: BrokerConfig) -> SchemaRegistry | None:
     from ottla.client.schemas.registry import SchemaRegistry  # noqa: PLC0415
-    from ottla.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
+    from ottla.tools.console.clients import REGISTRY_TIMEOUT_MS  # noqa: PLC0415
 
     other = config.listeners.console_registry
     if other is None:
@@ -139,8 +139,8 @@ def http_lines(config: BrokerConfig, listen: Address, registry: str | None = Non
 
 
 def _tls_options(config: BrokerConfig) -> ConnectionOptions:
-    from ottla.console.clients import CannotConnectError  # noqa: PLC0415
-    from ottla.security.certificate_checks import why_untrusted  # noqa: PLC0415
+    from ottla.common.security.certificate_checks import why_untrusted  # noqa: PLC0415
+    from ottla.tools.console.clients import CannotConnectError  # noqa: PLC0415
 
     tls = config.tls
     trusted = tls.ca

@@ -13,16 +13,20 @@ from typing import TYPE_CHECKING, Final
 import uvloop
 
 from ottla import __version__
+from ottla.broker.http.port.application_process import (
+    ApplicationProcess,
+    ProcessUnavailableError,
+    serve,
+)
+from ottla.broker.http.port.asgi import PAGE_FAILED, Application, Message, Receive, Send
 from ottla.cli.server.console import Ports, console_at, console_of, ports_of, unavailable
-from ottla.http.application_process import ApplicationProcess, ProcessUnavailableError, serve
-from ottla.http.asgi import PAGE_FAILED, Application, Message, Receive, Send
+from ottla.common.runtime.logging import Format, Severity, configure, emit
+from ottla.common.runtime.memory import memory_budget, share_memory
 from ottla.model.limits import MIB
-from ottla.runtime.logging import Format, Severity, configure, emit
-from ottla.runtime.memory import memory_budget, share_memory
 
 if TYPE_CHECKING:
     from ottla.broker.lifecycle import Broker
-    from ottla.config.broker_config import BrokerConfig
+    from ottla.common.config.brokers.broker_config import BrokerConfig
 
 MEMORY_BYTES_MIN: Final = 512 * MIB
 """A broker with a lower limit cannot spare a second interpreter, and runs the console itself."""

@@ -139,8 +139,8 @@ def _die_with(parent: int) -> None:
 def main() -> None:
     """Serve requests; in each process forked, run the broker."""
     import_broker()
-    from ottla.wire.codec import request_class  # noqa: PLC0415 -- after the lean imports
-    from ottla.wire.messages.catalogue import APIS  # noqa: PLC0415
+    from ottla.common.wire.codec import request_class  # noqa: PLC0415 -- after the lean imports
+    from ottla.common.wire.messages.catalogue import APIS  # noqa: PLC0415
 
     for api_key in APIS:  # which each broker would otherwise import at its first requests
         request_class(api_key)

@@ -17,7 +17,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.server.broker import broker
 from ottla.cli.server.options import Sources, load, source_options
 from ottla.cli.server.probes import probe
-from ottla.config.sources import Found
+from ottla.common.config.brokers.sources import Found
 
 
 @click.command

@@ -22,17 +22,22 @@ from ottla.cli.server.archive import TOPIC_DEFAULTS
 from ottla.cli.server.local_voters import broker_directories, local_voters
 from ottla.cli.server.options import Sources, load
 from ottla.cli.server.ports import Endpoint, check_port, free_ports
-from ottla.config.addresses import Address
-from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.inter_broker_settings import SECRET_LOCATION
-from ottla.config.listeners import REPLICATION_LISTEN, GrpcListener, KafkaListener, write_listeners
-from ottla.config.registry_settings import REGISTRY_LISTEN
-from ottla.config.registry_urls import REGISTRY_ADVERTISED
-from ottla.config.sources import Found
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.inter_broker_settings import SECRET_LOCATION
+from ottla.common.config.brokers.listeners import (
+    REPLICATION_LISTEN,
+    GrpcListener,
+    KafkaListener,
+    write_listeners,
+)
+from ottla.common.config.brokers.registry_settings import REGISTRY_LISTEN
+from ottla.common.config.brokers.sources import Found
+from ottla.common.config.registry_urls import REGISTRY_ADVERTISED
+from ottla.common.security.broker_secret import create_secret_file
 from ottla.model.ids import BrokerId
 from ottla.model.limits import REPLICAS_FOR_FAILOVER, REPLICAS_IN_SYNC_FOR_FAILOVER
-from ottla.security.broker_secret import create_secret_file
 
 SECRET_FILE: Final = "broker-secret"  # noqa: S105 -- the name of a file
 """Beside the data directories, if the brokers need a secret and the user has set none."""

@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.broker_count import BROKERS_MAX
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.controller.raft.verification import read_journal
 from ottla.model.ids import BrokerId
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.directory.quorum_voters import METADATA_DIRECTORY, as_text, read_voters
 
 _VOTERS: Final = "controller.quorum.voters"

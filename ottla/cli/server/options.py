@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 import click
 
 from ottla.cli.failure import CommandError
-from ottla.config.access_settings import RESET_PROTECTION
-from ottla.config.broker_config import BadConfigurationError, BrokerConfig
-from ottla.config.quantities import setting_text_of
-from ottla.config.sources import Found, load_broker_config
+from ottla.common.config.brokers.access_settings import RESET_PROTECTION
+from ottla.common.config.brokers.broker_config import BadConfigurationError, BrokerConfig
+from ottla.common.config.brokers.sources import Found, load_broker_config
+from ottla.common.config.quantities import setting_text_of
 
 
 class Sources(NamedTuple):

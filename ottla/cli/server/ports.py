@@ -15,8 +15,8 @@ from contextlib import ExitStack, suppress
 from typing import Final, NamedTuple
 
 from ottla.cli.failure import CommandError
-from ottla.config.addresses import PORT_MAX, Address
-from ottla.runtime.listening import bind, places_of
+from ottla.common.config.addresses import PORT_MAX, Address
+from ottla.common.runtime.listening import bind, places_of
 
 ALTERNATIVES_MAX: Final = 100
 """Ports above the wanted one that are tried; with more taken, the system's choice will do."""

@@ -6,7 +6,7 @@ import http.client
 from typing import Final
 
 from ottla.cli.failure import CommandError
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 
 ANSWER_TIMEOUT_S: Final = 3.0
 """Less than a health check of Docker's or Kubernetes' usually waits."""

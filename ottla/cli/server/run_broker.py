@@ -33,17 +33,17 @@ from ottla.cli.server.console import http_lines
 from ottla.cli.server.console_process import isolated_console_of
 from ottla.cli.server.ports import Endpoint, check_port
 from ottla.cli.server.startup_log import StartupLog
-from ottla.config.access_settings import ALLOW_OPEN
-from ottla.config.addresses import Address
-from ottla.config.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
-from ottla.config.broker_config import BrokerConfig, TlsConfig
-from ottla.config.entrances import open_to_all
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.access_settings import ALLOW_OPEN
+from ottla.common.config.brokers.archive_settings import ARCHIVE_EMBEDDED, ARCHIVE_LOCATION
+from ottla.common.config.brokers.broker_config import BrokerConfig, TlsConfig
+from ottla.common.config.brokers.entrances import open_to_all
+from ottla.common.runtime.garbage_collection import collect_after_growth, freeze_survivors
+from ottla.common.runtime.logging import Event, Format, Severity, configure, emit
+from ottla.common.runtime.memory import keep_freed_memory, share_memory
+from ottla.common.runtime.posix import close_to_others, raise_open_files_limit
+from ottla.common.runtime.scheduler import SWITCH_INTERVAL_S
 from ottla.model.errors import DiskStalledError, OttlaError
-from ottla.runtime.garbage_collection import collect_after_growth, freeze_survivors
-from ottla.runtime.logging import Event, Format, Severity, configure, emit
-from ottla.runtime.memory import keep_freed_memory, share_memory
-from ottla.runtime.posix import close_to_others, raise_open_files_limit
-from ottla.runtime.scheduler import SWITCH_INTERVAL_S
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 
 if TYPE_CHECKING:

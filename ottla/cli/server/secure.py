@@ -12,18 +12,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from ottla.cli.certs.commands import DAYS_DEFAULT
+from ottla.cli.certs.create import CLIENT_DEFAULT, make_certificates
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.cli.server.local_cluster_plan import certificate_settings, chosen_address
 from ottla.cli.server.options import Sources, load
-from ottla.cli.tools.certs import DAYS_DEFAULT
-from ottla.cli.tools.certs_create import CLIENT_DEFAULT, make_certificates
 from ottla.client.profile import load_profile
-from ottla.config.sources import ENVIRONMENT_PREFIX, Found
-from ottla.config.user_directories import default_data_directory
-from ottla.runtime.process_clock import run_program
-from ottla.security.chains import hosts_in, missing_hosts
-from ottla.security.identity import BROKER_NAME_PREFIX
+from ottla.common.config.brokers.sources import ENVIRONMENT_PREFIX, Found
+from ottla.common.config.user_directories import default_data_directory
+from ottla.common.runtime.process_clock import run_program
+from ottla.common.security.chains import hosts_in, missing_hosts
+from ottla.common.security.identity import BROKER_NAME_PREFIX
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE
 
 _FLAG: Final = "--secure"

@@ -34,10 +34,10 @@ from typing import Final
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.forked_child import ForkedChild
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.child_process import describe_exit
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.waiting import wait_for_event
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.child_process import describe_exit
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.waiting import wait_for_event
 
 PAUSE_MIN_S: Final = 0.1
 PAUSE_MAX_S: Final = 10.0

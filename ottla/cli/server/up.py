@@ -39,11 +39,11 @@ from ottla.cli.server.local_cluster_plan import (
 from ottla.cli.server.local_voters import brokers_left_out, check_can_run_alone
 from ottla.cli.server.options import Sources, data_option, load, source_options
 from ottla.cli.server.startup_log import StartupLog
-from ottla.config.addresses import PORT_MAX
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.listeners import write_listeners
-from ottla.config.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAULT
-from ottla.config.sources import Found
+from ottla.common.config.addresses import PORT_MAX
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.listeners import write_listeners
+from ottla.common.config.brokers.registry_settings import REGISTRY_LISTEN, REGISTRY_PORT_DEFAULT
+from ottla.common.config.brokers.sources import Found
 from ottla.model.replacing import replace
 from ottla.model.wording import named, plural
 

@@ -11,7 +11,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import NewTopic, TopicDescription
-from ottla.config.topic_settings import (
+from ottla.common.config.topic_settings import (
     KEY_INDEX,
     KEY_TTL,
     QUOTED_KEYS,

@@ -31,15 +31,15 @@ from ottla.client.admin.values import TopicDescription
 from ottla.client.partitioners import PARTITIONERS, Partitioner
 from ottla.client.producer.producer import Producer
 from ottla.client.settings import REQUEST_RECORDS_BYTES_MAX
-from ottla.config.topic_settings import has_key_index
+from ottla.common.config.topic_settings import has_key_index
+from ottla.common.record.builder import size_upper_bound
+from ottla.common.record.records import Record
 from ottla.model.contract import OTHER_HASH
 from ottla.model.errors import ProducerFencedError
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import KEY_BYTES_MAX
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
-from ottla.record.builder import size_upper_bound
-from ottla.record.records import Record
 
 RECORDS_PER_TRANSACTION_MAX: Final = 20_000
 BYTES_PER_TRANSACTION_MAX: Final = 8 * MIB

@@ -17,14 +17,14 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, say
 from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.stakes.topic_records import stakes_of
-from ottla.client.admin.stakes.topic_risks import Risk
 from ottla.controller.move_watch import down_brokers, moves_in_progress
 from ottla.model.administration import PlannedMove
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.moves import MoveGoal, MoveGoalKind, added_replicas
 from ottla.model.wording import counted
+from ottla.tools.stakes.topic_records import stakes_of
+from ottla.tools.stakes.topic_risks import Risk
 
 
 def reassign(

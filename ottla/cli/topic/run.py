@@ -21,12 +21,9 @@ from ottla.client.admin.logs import Count, records_of_topics
 from ottla.client.admin.queue_retention import LIMITS, retention_warning
 from ottla.client.admin.size_limits import percent_used, usage_of
 from ottla.client.admin.sizes import archived_bytes, compaction_of, uploads_behind, with_sizes
-from ottla.client.admin.stakes.deletions import of_deleting_topic
-from ottla.client.admin.stakes.partitions import of_more_partitions
-from ottla.client.admin.stakes.settings import Values, changes_of, of_settings
 from ottla.client.admin.values import CreatedTopic, NewTopic, PartitionDescription, TopicDescription
-from ottla.config.setting_rules import MIN_INSYNC, min_insync_problem
-from ottla.config.topic_settings import MIRROR_SOURCE_ID
+from ottla.common.config.brokers.setting_rules import MIN_INSYNC, min_insync_problem
+from ottla.common.config.topic_settings import MIRROR_SOURCE_ID
 from ottla.model.administration import (
     ArchiveStatus,
     CompactionProgress,
@@ -41,6 +38,9 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted, named, plural
+from ottla.tools.stakes.deletions import of_deleting_topic
+from ottla.tools.stakes.partitions import of_more_partitions
+from ottla.tools.stakes.settings import Values, changes_of, of_settings
 
 type Described = tuple[TopicDescription, list[ConfigEntry]]
 type Progress = Mapping[TopicPartition, CompactionProgress]

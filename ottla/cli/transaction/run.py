@@ -11,7 +11,6 @@ from ottla.cli.connection import Connection
 from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.stakes.deletions import of_aborting
 from ottla.client.admin.transactions import (
     OPEN_STATES,
     TransactionDescription,
@@ -20,6 +19,7 @@ from ottla.client.admin.transactions import (
 )
 from ottla.model.errors import TransactionalIdNotFoundError
 from ottla.model.wording import duration
+from ottla.tools.stakes.deletions import of_aborting
 
 Row = tuple[TransactionListing, TransactionDescription | None]
 """With its description, if a transaction is open."""

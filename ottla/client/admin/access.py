@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from ottla.client.admin.doubt import Doubt
 from ottla.client.admin.session import SessionOwner
 from ottla.client.rpc import error_from_message
-from ottla.grpc_common.mapping import value_of
+from ottla.common.grpc.mapping import value_of
+from ottla.common.security.passwords import credential_for
 from ottla.model.acls import (
     EVERY,
     Acl,
@@ -24,7 +25,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import QuotaEntity
 from ottla.model.users import ScramMechanism
-from ottla.security.passwords import credential_for
 from ottla.v1 import access_pb2, types_pb2
 
 

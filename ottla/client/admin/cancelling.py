@@ -22,7 +22,9 @@ from ottla.client.admin.queue_state import members_and_partitions
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin, alter_start_offsets
 from ottla.client.result_records import Ending, ResultAddress
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.origins import Origin
+from ottla.common.record.records import Record
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import (
     GroupAuthorizationError,
     GroupIdNotFoundError,
@@ -33,8 +35,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
-from ottla.record.records import Record
-from ottla.runtime.bounded_map import for_each
 from ottla.v1 import share_groups_pb2 as pb
 
 type _Range = pb.ListJobsResponse.Range

@@ -10,12 +10,12 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.client.admin.access import AccessAdmin, AccessVerdict
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.acls import EVERY, Acl, Operation, Permission, Resource, ResourceType
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
 from ottla.model.unmatchable import rule_problem, super_user_problem, unknown_user_note
-from ottla.runtime.bounded_map import for_each
 
 _TESTS_AT_ONCE: Final = 8
 

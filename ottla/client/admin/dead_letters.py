@@ -37,7 +37,8 @@ from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Backoff, Retries
 from ottla.client.result_records import UNLIMITED_RECORDS_KEPT_MS, Ending, ResultAddress, cursor_key
 from ottla.client.settings import connection_options
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.origins import Origin
+from ottla.common.record.records import Record
 from ottla.model import dead_letters as names
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import (
@@ -53,7 +54,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB, REQUEST_BYTES_MAX
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.records import Record
 
 if TYPE_CHECKING:
     from ottla.client.producer.producer import Producer

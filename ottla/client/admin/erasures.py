@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from ottla.client.admin.session import SessionOwner, session_of
-from ottla.erasing.fields import text_of
-from ottla.grpc_common.mapping import message_of, value_of
+from ottla.common.erasing.fields import text_of
+from ottla.common.grpc.mapping import message_of, value_of
 from ottla.model.erasure_requests import (
     ErasurePage,
     ErasureRequest,

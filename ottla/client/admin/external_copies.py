@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Iterable
 
 from ottla.client.admin.session import SessionOwner, session_of
-from ottla.grpc_common.mapping import message_of, value_of
+from ottla.common.grpc.mapping import message_of, value_of
 from ottla.model.erasures import Erasure
 from ottla.model.external_copies import ExternalCopy, PendingErasures
 from ottla.v1 import erasures_pb2

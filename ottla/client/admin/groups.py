@@ -20,7 +20,7 @@ from ottla.client.group_offsets import (
     offsets_to_commit,
 )
 from ottla.client.rpc import error_from_message
-from ottla.grpc_common.mapping import value_of
+from ottla.common.grpc.mapping import value_of
 from ottla.model.errors import GroupIdNotFoundError, NonEmptyGroupError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS

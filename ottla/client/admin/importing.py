@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from ottla.client.admin.topics import TopicAdmin
-from ottla.config.effective_settings import Settings
+from ottla.common.config.effective_settings import Settings
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidConfigError, TopicAuthorizationError
 from ottla.model.wording import as_size

@@ -35,7 +35,7 @@ from ottla.client.result_records import (
     headers_for,
     progress_of,
 )
-from ottla.erasing.origins import Origin
+from ottla.common.erasing.origins import Origin
 from ottla.model.errors import (
     ConflictError,
     MessageTooLargeError,

@@ -22,12 +22,12 @@ from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_state import letters_of, members_and_partitions
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.common.record.records import Record
+from ottla.common.runtime.scheduler import give_way, paced
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.model.limits import MIB
-from ottla.record.records import Record
-from ottla.runtime.scheduler import give_way, paced
 from ottla.v1 import share_groups_pb2 as pb
 
 JobState = Literal["waiting", "running", "retrying", "scheduled", "dead"]

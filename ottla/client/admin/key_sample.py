@@ -5,7 +5,7 @@ from __future__ import annotations
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import read_pieces
-from ottla.record.records import Record, iterate_records
+from ottla.common.record.records import Record, iterate_records
 
 
 async def recent_record(admin: Admin, topic: str) -> Record | None:

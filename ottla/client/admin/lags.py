@@ -19,11 +19,11 @@ from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.session import session_of
 from ottla.client.group_offsets import offsets_and_losses
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.ages import age_seconds
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.missed_records import Loss
-from ottla.runtime.bounded_map import for_each
 
 CONSUMER_GROUP_TYPES: Final = ("classic", "consumer")
 """The types of group that commit offsets, and so have a lag here."""

@@ -21,9 +21,9 @@ from ottla.client.admin.offset_sets import OffsetSet, Span
 from ottla.client.admin.pieces import PIECE_BYTES_MAX, read_pieces
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, RESOLVED_SUFFIX, topic_exists
 from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.common.record.records import Record, iterate_records
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
 from ottla.model.ids import TopicPartition
-from ottla.record.records import Record, iterate_records
 
 _ANY_END: Final = 2**63 - 1
 _RECORD_BYTES_GUESS: Final = 16_384

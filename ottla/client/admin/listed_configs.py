@@ -9,6 +9,7 @@ from typing import Final
 from ottla.client.admin.logs import RESPONSE_TIMEOUT_MS
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.errors import PartialFailureError
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.administration import ConfigEntry, ConfigResource
 from ottla.model.errors import (
     OttlaError,
@@ -18,7 +19,6 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
-from ottla.runtime.bounded_map import for_each
 
 BROKERS_AT_ONCE: Final = 16
 

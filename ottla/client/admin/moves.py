@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ottla.client.admin.session import SessionOwner
-from ottla.grpc_common.mapping import message_of
-from ottla.grpc_common.moves import moves_in
+from ottla.common.grpc.mapping import message_of
+from ottla.common.grpc.moves import moves_in
 from ottla.model.moves import MoveGoal, MoveGoalKind, MovesDescription
 from ottla.v1 import cluster_pb2
 

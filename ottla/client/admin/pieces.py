@@ -11,9 +11,9 @@ from ottla.client.admin.topics import TopicAdmin
 from ottla.client.backoff import Retries
 from ottla.client.offset_lookup import EARLIEST
 from ottla.client.routing import ask_leaders, leaders_in
+from ottla.common.record.batch import RecordBatch, split_batches
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import RecordBatch, split_batches
 from ottla.v1 import log_pb2
 
 PIECE_BYTES_MAX: Final = 2 << 20

@@ -1,7 +1,7 @@
 """Asks whether brokers would reject a deletion, before the steps that lead up to it.
 
-Brokers enforce :mod:`ottla.config.protection`. But an operation that first cancels tasks or deletes
-a group must not fail halfway, and a question is pointless if its answer is rejected.
+Brokers enforce :mod:`ottla.common.config.protection`. But an operation that first cancels tasks or
+deletes a group must not fail halfway, and a question is pointless if its answer is rejected.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from contextlib import suppress
 from ottla.client.admin.queue_creation import own_configs
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
-from ottla.config.protection import check_unprotected
+from ottla.common.config.protection import check_unprotected
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.v1.topics_pb2 import DeleteTopicsRequest

@@ -25,7 +25,7 @@ from ottla.client.admin.share_groups import ShareGroupAdmin
 from ottla.client.admin.values import NewTopic
 from ottla.client.backoff import Retries
 from ottla.client.rpc import call
-from ottla.grpc_common.mapping import value_of
+from ottla.common.grpc.mapping import value_of
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,

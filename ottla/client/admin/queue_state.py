@@ -43,6 +43,7 @@ from ottla.client.admin.transactions import (
     find_blocking,
     open_in,
 )
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,
@@ -63,7 +64,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.wording import counted, plural
-from ottla.runtime.bounded_map import for_each
 
 QUEUES_AT_ONCE: Final = 16
 

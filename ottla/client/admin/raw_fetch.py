@@ -6,7 +6,7 @@ from ottla.client.addresses import Address
 from ottla.client.admin.session import AdminSession
 from ottla.client.routing import omitted
 from ottla.client.rpc import error_from_message
-from ottla.grpc_common.fields import take_field
+from ottla.common.grpc.fields import take_field
 from ottla.model.ids import TopicPartition
 from ottla.v1.log_pb2 import FetchPartition, FetchRequest, FetchResponse, PartitionFetched
 

@@ -15,7 +15,7 @@ from ottla.client.admin.listed_configs import configs_of_existing
 from ottla.client.admin.logs import describe_existing
 from ottla.client.admin.sizes import with_sizes
 from ottla.client.admin.values import TopicDescription
-from ottla.config.topic_settings import MAX_TOPIC_BYTES
+from ottla.common.config.topic_settings import MAX_TOPIC_BYTES
 from ottla.model.administration import ConfigResource, SizeLimitStatus
 from ottla.model.errors import OttlaError, TopicAuthorizationError
 from ottla.model.wording import as_size

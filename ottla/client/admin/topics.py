@@ -19,7 +19,7 @@ from ottla.client.connections import BrokerConnection
 from ottla.client.offset_lookup import FirstFrom, OffsetFound, OffsetLookup
 from ottla.client.routing import ask_leaders, leaders_in
 from ottla.client.rpc import error_from_message
-from ottla.grpc_common.mapping import value_of
+from ottla.common.grpc.mapping import value_of
 from ottla.model.administration import (
     ConfigChange,
     ConfigEntry,

@@ -12,7 +12,8 @@ from typing import Final
 from ottla.client.admin.lists import OnIncomplete, from_all_coordinators
 from ottla.client.admin.session import AdminSession, SessionOwner, session_of
 from ottla.client.coordinators import TransactionCoordinator
-from ottla.grpc_common.mapping import value_of
+from ottla.common.grpc.mapping import value_of
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import (
     OttlaError,
     RequestTimedOutError,
@@ -22,7 +23,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.wording import named, plural
-from ottla.runtime.bounded_map import for_each
 from ottla.v1 import transactions_pb2
 
 ABORT_GRACE_MS: Final = 10_000

@@ -21,8 +21,8 @@ from ottla.client.worker.handler import JobFunction
 from ottla.client.worker.job import Job
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.worker import Worker as AsyncioWorker
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import InvalidRequestError
-from ottla.runtime.futures import may_go_unretrieved
 
 if TYPE_CHECKING:
     from typing_extensions import TypeForm

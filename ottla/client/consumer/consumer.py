@@ -52,6 +52,7 @@ from ottla.client.settings import (
     read_settings,
 )
 from ottla.client.tracing import client_spans
+from ottla.common.runtime.futures import may_go_unretrieved, shield
 from ottla.model.errors import (
     InvalidRequestError,
     OttlaError,
@@ -59,7 +60,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import may_go_unretrieved, shield
 
 if TYPE_CHECKING:
     from typing_extensions import TypeForm

@@ -7,11 +7,11 @@ from typing import Self
 
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.errors import DeserializationError
+from ottla.common.record.batch import TimestampType
+from ottla.common.record.records import Record
+from ottla.common.schemas.codec.base import SchemaMismatchError
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import TimestampType
-from ottla.record.records import Record
-from ottla.schemas.codec.base import SchemaMismatchError
 
 
 class DeserializationPlace:

@@ -44,6 +44,7 @@ from ottla.client.errors import ACCESS_REFUSALS
 from ottla.client.group_offsets import MetadataWithEpochs, OffsetAndMetadata, stable_offsets
 from ottla.client.metadata import MetadataCache
 from ottla.client.settings import ConsumerSettings
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import (
     FencedMemberEpochError,
     GroupIdNotFoundError,
@@ -52,7 +53,6 @@ from ottla.model.errors import (
     UnreleasedInstanceIdError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.runtime.futures import may_go_unretrieved
 from ottla.v1 import groups_pb2
 
 _log = logging.getLogger(__name__)

@@ -26,9 +26,9 @@ from ottla.client.group_offsets import (
     commit_offsets,
 )
 from ottla.client.settings import ConsumerSettings
+from ottla.common.runtime.futures import shield
 from ottla.model.errors import FencedMemberEpochError, OttlaError, StaleMemberEpochError
 from ottla.model.ids import TopicPartition
-from ottla.runtime.futures import shield
 
 _log = logging.getLogger(__name__)
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ottla.client.record_types import Generic, Key, Value
+from ottla.common.record.batch import TimestampType
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import TimestampType
 
 
 class ConsumerRecord(NamedTuple, Generic[Key, Value]):

@@ -23,9 +23,9 @@ from ottla.client.errors import ClientClosedError
 from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS, MetadataCache
 from ottla.client.offset_lookup import EARLIEST, LATEST, OffsetLookup
 from ottla.client.settings import ConsumerSettings
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
-from ottla.runtime.futures import may_go_unretrieved
 
 _log = logging.getLogger(__name__)
 

@@ -18,9 +18,9 @@ from ottla.client.backoff import Backoff
 from ottla.client.coordinators import GroupCoordinator
 from ottla.client.rpc import call
 from ottla.client.tasks import ClientTasks
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError, UnknownMemberIdError
 from ottla.model.limits import RECONNECT_TIMEOUT_MS, TRACKED_CALL_MS
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1.groups_pb2 import TrackConnectionRequest
 
 HEARTBEAT_WAIT_MAX_MS: Final = RECONNECT_TIMEOUT_MS - 1_000

@@ -42,7 +42,8 @@ from ottla.client.serialization import (
     key_bytes,
 )
 from ottla.client.settings import BOOTSTRAP_DEFAULT, read_settings
-from ottla.grpc_common.keys import version_message
+from ottla.common.grpc.keys import version_message
+from ottla.common.record.builder import Headers
 from ottla.model.errors import ConflictError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import (
@@ -56,7 +57,6 @@ from ottla.model.keys import (
     shown_key,
 )
 from ottla.model.topic_names import check_topic_name
-from ottla.record.builder import Headers
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1 import types_pb2
 

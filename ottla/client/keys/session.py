@@ -29,7 +29,9 @@ from ottla.client.keys.settings import KeysSettings
 from ottla.client.keys.stream import MESSAGE_BYTES_MAX, KeyStream
 from ottla.client.metadata import MetadataCache
 from ottla.client.tasks import ClientTasks
-from ottla.grpc_common.keys import offset_in
+from ottla.common.grpc.keys import offset_in
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import (
     OttlaError,
     OutcomeUnknownError,
@@ -38,8 +40,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.keys import AppendAttempts, PublisherNames, conflict
-from ottla.record.key_hash import partition_for_key
-from ottla.runtime.futures import may_go_unretrieved
 from ottla.v1 import keys_pb2 as pb
 
 type Request = (

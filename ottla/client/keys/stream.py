@@ -19,10 +19,10 @@ from ottla.client.connections import BrokerConnection
 from ottla.client.errors import BrokerUnavailableError, ClientClosedError
 from ottla.client.rpc import error_from_message
 from ottla.client.tasks import StreamTasks, write
+from ottla.common.runtime.outbox import Outbox
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.limits import KIB
-from ottla.runtime.outbox import Outbox
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1 import keys_pb2 as pb
 
 MESSAGE_BYTES_MAX: Final = 64 * KIB

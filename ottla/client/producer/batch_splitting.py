@@ -16,11 +16,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ottla.client.producer.delivery import Appended, Parts, ProducerBatch, SplitOutcome
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.records import Record, iterate_records
 from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.limits import SEQUENCE_MAX
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.records import Record, iterate_records
 
 
 def split(batch: ProducerBatch) -> tuple[ProducerBatch, ProducerBatch]:

@@ -1,4 +1,4 @@
-"""Adds the header of :mod:`ottla.record.declared_types` to JSON that has lost a type.
+"""Adds the header of :mod:`ottla.common.record.declared_types` to JSON that has lost a type.
 
 The header is partial, because a string in a dictionary may hold a number too. A string is declared
 as text only where a class annotates it as ``str``.
@@ -21,10 +21,10 @@ import msgspec
 
 from ottla.client.serialization import GivenHeaders, checked_headers, to_bytes
 from ottla.client.settings import ProducerSettings
-from ottla.record.declared_types import TYPES_HEADER, Declared, types_header
-from ottla.record.shapes import TEXT
-from ottla.schemas.codec import shapes
-from ottla.schemas.codec.numpy_values import without_numpy
+from ottla.common.record.declared_types import TYPES_HEADER, Declared, types_header
+from ottla.common.record.shapes import TEXT
+from ottla.common.schemas.codec import shapes
+from ottla.common.schemas.codec.numpy_values import without_numpy
 
 _NAMES: Final = {Decimal: "decimal", date: "date", UUID: "uuid", bytes: "blob", bytearray: "blob"}
 _SHOWN_BY_JSON: Final = frozenset({str, int, float, bool, NoneType})

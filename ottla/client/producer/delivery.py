@@ -21,11 +21,11 @@ from contextlib import suppress
 from typing import NamedTuple, Self
 
 from ottla.client.producer.ledger import FailedRecords
+from ottla.common.record.batch import HEADER_BYTES, RecordBatch, with_header
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, RecordBatch, with_header
-from ottla.record.builder import BatchBuilder
 
 
 class Appended(NamedTuple):

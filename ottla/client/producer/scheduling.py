@@ -15,10 +15,10 @@ from ottla.client.producer.accumulator import TopicQueues
 from ottla.client.producer.delivery import RecordHandle
 from ottla.client.producer.session import ProducerSession
 from ottla.client.settings import ProducerSettings
+from ottla.common.record import schedule_headers
+from ottla.common.record.builder import Headers
 from ottla.model.errors import InvalidRequestError
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record import schedule_headers
-from ottla.record.builder import Headers
 
 type Delay = float | timedelta
 """Seconds, if it is a number."""

@@ -29,11 +29,11 @@ from ottla.client.producer.sender import Sender
 from ottla.client.producer.transactions import TransactionManager
 from ottla.client.routing import call_any_broker
 from ottla.client.settings import ProducerSettings
+from ottla.common.record.builder import Headers, size_upper_bound
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import ProducerEpoch, ProducerId
 from ottla.model.topic_names import check_topic_name
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.builder import Headers, size_upper_bound
 from ottla.v1 import cluster_pb2, log_pb2
 
 UNLOADED_PARTITIONS_MAX: Final = 10_000

@@ -13,8 +13,8 @@ from ottla.client.clock import monotonic_ms
 from ottla.client.errors import DeliveryTimeoutError
 from ottla.client.producer.delivery import RecordHandle, wait_for_outcome
 from ottla.client.producer.producer import Producer
+from ottla.common.runtime.futures import may_go_unretrieved, shield
 from ottla.model.errors import OttlaError, StorageError
-from ottla.runtime.futures import may_go_unretrieved, shield
 
 DISK_PATIENCE_MS: Final = 2_000
 """How long an optional record waits for a full disk. A single full broker hands over sooner."""

@@ -17,12 +17,12 @@ from msgspec import Struct, field
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryError, UnknownRouteError
 from ottla.client.schemas.listing import CONCURRENT_REQUESTS_MAX, version_numbers
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.schemas.errors import SchemaLimitError
+from ottla.common.schemas.model import CompatibilityLevel, Schema, SchemaType
+from ottla.common.schemas.protobuf_source import outline_of
 from ottla.model.registry import IMPORT, READWRITE, Code
 from ottla.model.wording import named
-from ottla.runtime.bounded_map import for_each
-from ottla.schemas.errors import SchemaLimitError
-from ottla.schemas.model import CompatibilityLevel, Schema, SchemaType
-from ottla.schemas.protobuf_source import outline_of
 
 _CONTEXT: Final = ":."
 """The prefix of a subject in one of Confluent's contexts, each of which has its own ids."""

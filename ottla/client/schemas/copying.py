@@ -23,11 +23,11 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.listing import CONCURRENT_REQUESTS_MAX
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.futures import shield
 from ottla.model.errors import OttlaError
 from ottla.model.registry import IMPORT, NUMBER_MAX, Code
 from ottla.model.wording import named
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.futures import shield
 
 MODE_ATTEMPTS_MAX: Final = 3
 """The client does not repeat a DELETE whose response was lost, but that of a mode is harmless."""

@@ -19,14 +19,14 @@ from typing import Final
 from ottla.client.clock import monotonic_ms
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryAccessError
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.common.record.filters import Content, RecordFilter, TimedContent
+from ottla.common.schemas.cache import SchemaCache
+from ottla.common.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
+from ottla.common.schemas.codec.framing import Frame, SchemaId, frame_of
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import ResolvedSchema, SchemaType
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
-from ottla.record.filters import Content, RecordFilter, TimedContent
-from ottla.schemas.cache import SchemaCache
-from ottla.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
-from ottla.schemas.codec.framing import Frame, SchemaId, frame_of
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import ResolvedSchema, SchemaType
 
 type Convert = Callable[[ResolvedSchema, Sequence[bytes]], Awaitable[list[Converted]]]
 """Runs :meth:`JsonConverter.convert` outside the event loop."""

@@ -19,11 +19,11 @@ from uuid import UUID
 
 import msgspec
 
-from ottla.schemas.codec import shapes
-from ottla.schemas.codec.avro_logical_types import CONVERSION_ERRORS, logical_type
-from ottla.schemas.codec.json_values import nested_schema, renames_fields
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import Schema, SchemaType
+from ottla.common.schemas.codec import shapes
+from ottla.common.schemas.codec.avro_logical_types import CONVERSION_ERRORS, logical_type
+from ottla.common.schemas.codec.json_values import nested_schema, renames_fields
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import Schema, SchemaType
 
 _SCALARS: Final[Mapping[object, Any]] = {
     NoneType: "null",

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 
-from ottla.schemas.codec.base import Codec, SchemaMismatchError, Write
-from ottla.schemas.codec.conversion import json_writer
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.framing import Part, prefix_of
-from ottla.schemas.writer_schema import WriterSchema
+from ottla.common.schemas.codec.base import Codec, SchemaMismatchError, Write
+from ottla.common.schemas.codec.conversion import json_writer
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.framing import Part, prefix_of
+from ottla.common.schemas.writer_schema import WriterSchema
 
 
 @dataclass(frozen=True, slots=True)

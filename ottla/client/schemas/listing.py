@@ -13,8 +13,8 @@ import msgspec
 
 from ottla.client.schemas.errors import SchemaNotFoundError, SchemaRegistryError
 from ottla.client.schemas.registry import RegisteredSchema, SchemaRegistry
-from ottla.runtime.bounded_map import for_each
-from ottla.schemas.model import SchemaType
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.schemas.model import SchemaType
 
 CONCURRENT_REQUESTS_MAX: Final = 8
 """Enough to hide the round trips, and few enough for a hosted registry's rate limit."""

@@ -28,20 +28,20 @@ from ottla.client.settings import (
     SchemaSettings,
     connection_options,
 )
-from ottla.model.errors import OttlaError
-from ottla.record.builder import Headers
-from ottla.runtime.cache import Cache
-from ottla.runtime.futures import may_go_unretrieved, shield
-from ottla.schemas.codec.base import Codec, Read, SchemaMismatchError, VersionsNeededError
-from ottla.schemas.codec.framing import (
+from ottla.common.record.builder import Headers
+from ottla.common.runtime.cache import Cache
+from ottla.common.runtime.futures import may_go_unretrieved, shield
+from ottla.common.schemas.codec.base import Codec, Read, SchemaMismatchError, VersionsNeededError
+from ottla.common.schemas.codec.framing import (
     Part,
     SchemaId,
     frame_of,
     looks_like_json,
     split_message_path,
 )
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import SchemaType
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import SchemaType
+from ottla.model.errors import OttlaError
 
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import SchemaRegistry
@@ -215,7 +215,7 @@ class TypedReader:
 
     @cached_property
     def _own_path(self) -> tuple[int, ...] | None:
-        from ottla.schemas.codec.protobuf import path_of  # noqa: PLC0415 -- rarely needed
+        from ottla.common.schemas.codec.protobuf import path_of  # noqa: PLC0415 -- rarely needed
 
         return path_of(self._message.DESCRIPTOR)
 

@@ -17,13 +17,13 @@ import msgspec
 from msgspec import Raw
 
 from ottla.client.schemas.decoder import Decoded, DecodedRecord
+from ottla.common.record import tabular
+from ottla.common.record.columns import fields_at
+from ottla.common.record.declared_types import TYPES_HEADER
+from ottla.common.record.filters import TimedContent
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import as_time
-from ottla.record import tabular
-from ottla.record.columns import fields_at
-from ottla.record.declared_types import TYPES_HEADER
-from ottla.record.filters import TimedContent
 
 COLUMNS_MAX: Final = 2_000
 """Beyond this, the names are probably data, and most cells would be empty."""

@@ -38,12 +38,10 @@ from ottla.client.settings import (
     RegistryClient,
     read_settings,
 )
-from ottla.model.errors import InvalidRequestError
-from ottla.model.replacing import replace
-from ottla.schemas.cache import SchemaCache
-from ottla.schemas.codec.base import Codec
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.model import (
+from ottla.common.schemas.cache import SchemaCache
+from ottla.common.schemas.codec.base import Codec
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.model import (
     CompatibilityLevel,
     Reference,
     ResolvedSchema,
@@ -53,6 +51,8 @@ from ottla.schemas.model import (
     missing_references,
     resolve,
 )
+from ottla.model.errors import InvalidRequestError
+from ottla.model.replacing import replace
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -375,7 +375,7 @@ class SchemaRegistry(RegistryClient):
     async def codec(self, schema_id: int | UUID, *, message: str | None = None) -> Codec:
         """Return the codec of a schema, which is cached. It encodes the Protobuf ``message``.
 
-        Also raises the errors of :mod:`ottla.schemas.errors`.
+        Also raises the errors of :mod:`ottla.common.schemas.errors`.
         """
         if message is None and (codec := self._codecs.get(schema_id)):
             return codec

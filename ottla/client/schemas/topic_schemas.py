@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from ottla.client.contracts import ContractCalls
 from ottla.client.schemas.errors import NoSchemaRegistryError
+from ottla.common.schemas.codec.framing import Part
+from ottla.common.schemas.writer_schema import WriterSchema
 from ottla.model.contract import NO_SCHEMA
-from ottla.schemas.codec.framing import Part
-from ottla.schemas.writer_schema import WriterSchema
 
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import SchemaRegistry

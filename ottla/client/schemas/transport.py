@@ -39,10 +39,10 @@ from ottla.client.schemas.errors import (
 from ottla.client.schemas.urls import Endpoint
 from ottla.client.settings import ConnectionSettings
 from ottla.client.tls_files import TlsFiles
+from ottla.common.security.tls import client_context
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER, misdirection, reached_in
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB, MIB
-from ottla.security.tls import client_context
 
 RESPONSE_BYTES_MAX: Final = 16 * MIB
 """Enough for the largest schema with every character escaped, or for 100,000 subjects."""

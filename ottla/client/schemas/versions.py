@@ -13,11 +13,11 @@ from ottla.client.schemas.errors import (
 )
 from ottla.client.schemas.listing import CONCURRENT_REQUESTS_MAX, summaries
 from ottla.client.schemas.registry import SchemaRegistry
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.cache import Cache
-from ottla.schemas.codec.base import Codec
-from ottla.schemas.codec.framing import SchemaId
-from ottla.schemas.errors import InvalidSchemaError
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.cache import Cache
+from ottla.common.schemas.codec.base import Codec
+from ottla.common.schemas.codec.framing import SchemaId
+from ottla.common.schemas.errors import InvalidSchemaError
 
 type Version = tuple[str, int]
 

@@ -30,28 +30,28 @@ from ottla.client.schemas.reading import registry_of
 from ottla.client.schemas.topic_schemas import TopicSchemas, kept_schema
 from ottla.client.serialization import RAW_TYPES, protobuf_class
 from ottla.client.settings import ProducerSettings
-from ottla.model.contract import NO_SCHEMA, Contract
-from ottla.model.errors import InvalidConfigError
-from ottla.runtime.cache import Cache
-from ottla.schemas.codec.base import Codec, SchemaMismatchError
-from ottla.schemas.codec.conversion import json_writer
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.framing import (
+from ottla.common.runtime.cache import Cache
+from ottla.common.schemas.codec.base import Codec, SchemaMismatchError
+from ottla.common.schemas.codec.conversion import json_writer
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.framing import (
     Part,
     encode_message_path,
     key_form,
     looks_like_json,
     prefix_of,
 )
-from ottla.schemas.codec.json_values import write_json
-from ottla.schemas.codec.numpy_values import is_of_numpy, without_numpy
-from ottla.schemas.codec.protobuf_types import Descriptor
-from ottla.schemas.codec.reviewing import write_tolerant_json
-from ottla.schemas.codec.second_attempt import write_again
-from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
-from ottla.schemas.parsing import is_built_in_import
-from ottla.schemas.protobuf_positions import declared_first, path_in
-from ottla.schemas.writer_schema import WriterSchema
+from ottla.common.schemas.codec.json_values import write_json
+from ottla.common.schemas.codec.numpy_values import is_of_numpy, without_numpy
+from ottla.common.schemas.codec.protobuf_types import Descriptor
+from ottla.common.schemas.codec.reviewing import write_tolerant_json
+from ottla.common.schemas.codec.second_attempt import write_again
+from ottla.common.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.parsing import is_built_in_import
+from ottla.common.schemas.protobuf_positions import declared_first, path_in
+from ottla.common.schemas.writer_schema import WriterSchema
+from ottla.model.contract import NO_SCHEMA, Contract
+from ottla.model.errors import InvalidConfigError
 
 if TYPE_CHECKING:
     from ottla.client.schemas.registry import RegisteredSchema

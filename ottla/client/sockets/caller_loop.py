@@ -53,8 +53,8 @@ from weakref import WeakSet
 
 from ottla.client import host_process
 from ottla.client.errors import ClientClosedError
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.private_names import require_private_names
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.private_names import require_private_names
 
 require_private_names("Python for clients")  # each of them imports this module
 

@@ -15,8 +15,8 @@ from ottla.client.worker.delivery import RETURNED, Delivery, Outcome, released
 from ottla.client.worker.handler import Handler, name_of
 from ottla.client.worker.prefetch import WAIT_MAX_MS, WINDOW_MS, Prefetch
 from ottla.client.worker.slots import TaskSlots, ThreadSlots
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError
-from ottla.runtime.waiting import wait_for_event
 
 _log = logging.getLogger(__name__)
 

@@ -36,9 +36,9 @@ from ottla.client.tracing import client_spans
 from ottla.client.worker.delivery import ACCEPTED, RETURNED, Delivery, Outcome, rejected, released
 from ottla.client.worker.job import Job, JobEnded, chosen_outcome
 from ottla.client.worker.time_limit import TimeLimit
+from ottla.common.record.builder import Headers
+from ottla.common.schemas.codec.framing import SchemaId
 from ottla.model.errors import InvalidConfigError, OttlaError
-from ottla.record.builder import Headers
-from ottla.schemas.codec.framing import SchemaId
 
 JobFunction = Callable[[Any], object] | Callable[[Any, Job], object]
 """Takes a record's value and, optionally, the job. It may be a coroutine function."""

@@ -29,10 +29,10 @@ from ottla.client.worker.delivery import (
     Outcome,
     released,
 )
+from ottla.common.record.batch import RecordBatch, crc_matches
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import RecordBatch, crc_matches
-from ottla.record.records import iterate_records
 from ottla.v1 import share_groups_pb2
 
 

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Final
 
-from ottla.runtime.host import IS_UNIX
+from ottla.common.runtime.host import IS_UNIX
 
 WAKE_INTERVAL_S: Final = 0.25
 """The kernel may give a signal to any thread, but its handler runs only when the main one wakes."""

@@ -34,9 +34,9 @@ from ottla.client.worker.handler import Handler, JobFunction
 from ottla.client.worker.job import Job
 from ottla.client.worker.signals import WAKE_INTERVAL_S, stop_on_signals
 from ottla.client.worker.slots import current_slots
+from ottla.common.runtime.futures import may_go_unretrieved, shield
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.topic_names import check_topic_name
-from ottla.runtime.futures import may_go_unretrieved, shield
 
 if TYPE_CHECKING:
     from typing_extensions import TypeForm

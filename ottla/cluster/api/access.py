@@ -10,14 +10,14 @@ from collections.abc import Collection, Sequence
 from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import Headers
+from ottla.common.security.access import Verdict
+from ottla.common.security.identity import ANONYMOUS
 from ottla.controller.requests import AclResult, CredentialChange
 from ottla.model.acls import Acl, AclFilter, Operation, Resource
 from ottla.model.image import ClusterImage
 from ottla.model.users import ScramMechanism
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import Headers
-from ottla.security.access import Verdict
-from ottla.security.identity import ANONYMOUS
 
 
 class Caller(NamedTuple):

@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from msgspec import Struct
 
-from ottla.config.topic_setting import SettingType
+from ottla.common.config.topic_setting import SettingType
 from ottla.controller.requests import QuotaChanges, Reassignment, TypedRequest
 from ottla.model.administration import (
     ConfigChange,

@@ -7,9 +7,9 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from ottla.common.record.batch import RecordBatch
 from ottla.model.ids import MetadataOffset, TopicPartition
 from ottla.model.mirroring import MirrorReport
-from ottla.record.batch import RecordBatch
 
 
 class Settled(Struct, frozen=True):

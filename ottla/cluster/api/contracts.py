@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable
 from typing import Protocol
 
 from ottla.cluster.api.deadline import Deadline
+from ottla.common.schemas.codec.framing import Part
+from ottla.common.schemas.writer_schema import WriterSchema
 from ottla.model.contract import Contract, NewKey
-from ottla.schemas.codec.framing import Part
-from ottla.schemas.writer_schema import WriterSchema
 
 type Decide = Callable[[str, NewKey, Deadline], Awaitable[Contract]]
 """Like :meth:`ContractsService.contract`, for a broker's writer that has checked the rights."""

@@ -7,11 +7,11 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.erasing.origins import Origin
-from ottla.erasing.selectors import ErasedOrigins
+from ottla.common.erasing.origins import Origin
+from ottla.common.erasing.selectors import ErasedOrigins
+from ottla.common.runtime.cache import Cache, entry_bytes
 from ottla.model.erasures import Erasure
 from ottla.model.limits import MIB
-from ottla.runtime.cache import Cache, entry_bytes
 
 _NAME_BYTES_MAX: Final = MIB
 """Of the remembered queues, several thousand. A forgotten one must search all erasures again."""

@@ -7,11 +7,11 @@ from collections.abc import Iterable, KeysView, Sequence
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.runtime.scheduler import paced
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind
 from ottla.model.ids import TopicId
 from ottla.model.registry import EMPTY_REGISTRY
-from ottla.runtime.scheduler import paced
 
 PartitionKey = tuple[TopicId, int]
 """Identifies a partition, even if its topic is created again."""

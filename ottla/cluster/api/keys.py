@@ -13,10 +13,10 @@ from typing import Protocol
 from msgspec import Struct, field
 
 from ottla.cluster.api.publish import RecordToPublish
+from ottla.common.record.records import Record
+from ottla.common.runtime.response_memory import Reservation
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
 from ottla.model.keys import HISTORY_RECORDS_DEFAULT
-from ottla.record.records import Record
-from ottla.runtime.response_memory import Reservation
 
 
 class HistoryRange(Struct, frozen=True):

@@ -13,8 +13,8 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from ottla.record.builder import Headers
-from ottla.schemas.codec.framing import Part
+from ottla.common.record.builder import Headers
+from ottla.common.schemas.codec.framing import Part
 
 PUBLISH_RECORDS_MAX: Final = 10_000
 """Records in one request. This bounds the work per request, and keeps a response under 200 kB."""

@@ -4,8 +4,9 @@ Every method acts for :data:`~ottla.cluster.api.access.CALLER`, and lists contai
 caller may read. A read sees every change that any broker has acknowledged. Without a controller, it
 returns what this broker has; but instead of "not found" it then raises a retriable error.
 
-Methods raise :exc:`~ottla.model.registry.RegistryError`, the errors of :mod:`ottla.schemas.errors`,
-authorization errors, and retriable errors. In place of a subject, ``None`` means the registry.
+Methods raise :exc:`~ottla.model.registry.RegistryError`, the errors of
+:mod:`ottla.common.schemas.errors`, authorization errors, and retriable errors. In place of a
+subject, ``None`` means the registry.
 """
 
 from __future__ import annotations
@@ -14,14 +15,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from ottla.model.registry import LATEST, SchemaContent
-from ottla.schemas.model import (
+from ottla.common.schemas.model import (
     CompatibilityLevel,
     Incompatibility,
     ResolvedSchema,
     Schema,
     schema_in,
 )
+from ottla.model.registry import LATEST, SchemaContent
 
 
 class RegisteredSchema(NamedTuple):

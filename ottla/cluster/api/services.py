@@ -44,9 +44,13 @@ from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.share import DeliveryService
 from ottla.cluster.api.subscribe import SubscribeService
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
+from ottla.common.metrics.history import History
+from ottla.common.record.batch import RecordBatch, TimestampType
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.sharing import Encodings
 from ottla.controller.requests import CreatedTopic, NewPartitions, NewTopic
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
-from ottla.metrics.history import History
 from ottla.model.administration import (
     ArchiveStatus,
     BrokerDescription,
@@ -73,10 +77,6 @@ from ottla.model.limits import (
 )
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, TimestampType
-from ottla.runtime.files import Buffer
-from ottla.runtime.response_memory import Reservation
-from ottla.runtime.sharing import Encodings
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.transaction_index import AbortedTransaction
@@ -97,7 +97,7 @@ class PartitionToAppend(Struct, frozen=True):
     """Batches as the client sent them, for one partition.
 
     A structured request arrives here as a batch too: the server fills a
-    :class:`~ottla.record.builder.BatchBuilder` and passes what it builds.
+    :class:`~ottla.common.record.builder.BatchBuilder` and passes what it builds.
     """
 
     topic_partition: TopicPartition
@@ -498,7 +498,7 @@ class TopicDescription(Struct, frozen=True):
     max_message_bytes: int = 0
     """The topic's ``max.message.bytes`` as this broker resolves it; 0 for an internal topic."""
     has_plain_keys: bool = False
-    """See :mod:`ottla.config.quoted_keys`."""
+    """See :mod:`ottla.common.config.quoted_keys`."""
     contract: Contract | None = None
 
 

@@ -12,11 +12,11 @@ from typing import Protocol
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.response_memory import Reservation
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcquiredRange
-from ottla.runtime.files import Buffer
-from ottla.runtime.response_memory import Reservation
 
 
 class PartitionToShare(Struct, frozen=True):

@@ -16,9 +16,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from msgspec import Struct
 
-from ottla.model.limits import MIB
-from ottla.record.records import Record
-from ottla.record.subscription_ids import (
+from ottla.common.record.records import Record
+from ottla.common.record.subscription_ids import (
     GroupPosition,
     ack_id_of,
     decode_position,
@@ -26,10 +25,11 @@ from ottla.record.subscription_ids import (
     join_offsets,
     parse_group_position,
 )
-from ottla.record.varint import encode
+from ottla.common.record.varint import encode
+from ottla.model.limits import MIB
 
 if TYPE_CHECKING:
-    from ottla.runtime.response_memory import Reservation
+    from ottla.common.runtime.response_memory import Reservation
 
 DELIVERY_RECORDS_MAX: Final = 500
 """Records in one delivery: a server encodes them in about a millisecond."""
@@ -99,7 +99,8 @@ class Delivery(Struct, frozen=True, kw_only=True):
     expired_ack_ids: Sequence[str] = ()
     """Those given to :meth:`Subscription.acknowledge` that came too late to count."""
     encodings: dict[Hashable, Any] | None = None
-    """Set if other subscriptions may get this very delivery; see :mod:`ottla.runtime.sharing`."""
+    """Set if other subscriptions may get this very delivery; see
+    :mod:`ottla.common.runtime.sharing`."""
 
     @property
     def record_count(self) -> int:

@@ -21,12 +21,12 @@ from typing import Final, cast
 import grpc
 
 from ottla.cluster.rpc.signing import Headers, Sign, SigningChannel
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.dropping import Ends, drop_where
+from ottla.common.security.broker_secret import PROOF_HEADER
+from ottla.common.security.hosts import spelled_for_grpc
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER
 from ottla.model.limits import REQUEST_BYTES_MAX
-from ottla.runtime.dropping import Ends, drop_where
-from ottla.security.broker_secret import PROOF_HEADER
-from ottla.security.hosts import spelled_for_grpc
 
 RECONNECT_BACKOFF_MIN_MS: Final = 50
 RECONNECT_BACKOFF_MAX_MS: Final = 500

@@ -14,8 +14,8 @@ import grpc
 
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
 from ottla.cluster.rpc.channels import BrokerChannels, why_unconnected
-from ottla.config.addresses import Address
-from ottla.grpc_common.mapping import message_of, value_of
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.mapping import message_of, value_of
 from ottla.model.errors import (
     BrokerNotAvailableError,
     NotControllerError,

@@ -26,6 +26,10 @@ from ottla.cluster.quorum.controller.controller_messages import (
     encode_refusal,
 )
 from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
+from ottla.common.grpc.errors import to_message
+from ottla.common.grpc.mapping import message_of, value_of
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.security.identity import check_broker
 from ottla.controller.requests import (
     AllocateProducerIds,
     AlterPartitions,
@@ -36,17 +40,13 @@ from ottla.controller.requests import (
     Request,
     UnfenceBroker,
 )
-from ottla.grpc_common.errors import to_message
-from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.errors import ClusterAuthorizationError, InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import ADMIN_TIMEOUT_MAX_MS
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.security.identity import check_broker
 from ottla.v1 import controller_pb2, controller_pb2_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 _OF_THE_SENDER: Final = (
     RegisterBroker

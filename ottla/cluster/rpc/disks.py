@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Final
 import grpc
 
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort
+from ottla.common.security.identity import check_broker
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
-from ottla.grpc_common.errors import abort
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.security.identity import check_broker
 from ottla.v1 import disks_pb2 as pb
 from ottla.v1 import disks_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 MEASURE_TIMEOUT_MS: Final = 3_000
 """A broker with the most replicas responds in a tenth of this. One that hangs is fenced by then."""

@@ -10,19 +10,19 @@ import grpc
 from ottla.cluster.api.erasures import LogEnds, PartitionId
 from ottla.cluster.api.holdings import Holdings
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import abort
-from ottla.grpc_common.mapping import message_of, value_of
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort
+from ottla.common.grpc.mapping import message_of, value_of
+from ottla.common.runtime.scheduler import paced
+from ottla.common.security.identity import check_broker
 from ottla.model.erasures import Holding, PartitionReach
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId
-from ottla.runtime.scheduler import paced
-from ottla.security.identity import check_broker
 from ottla.v1 import erasure_peers_pb2 as pb
 from ottla.v1 import erasure_peers_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 LOG_ENDS_TIMEOUT_MS: Final = 3_000
 """A leader that hangs for longer is about to be replaced."""

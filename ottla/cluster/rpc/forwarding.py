@@ -17,8 +17,8 @@ from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.multiplexing import CallingEnd, ServedStreams, ServingEnd
 from ottla.cluster.serving.forwarding.leader import RUN_COMMIT_TIMEOUT_MS, Leader, Run
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import to_message
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import to_message
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
@@ -32,7 +32,7 @@ from ottla.v1 import forwarding_pb2 as pb
 from ottla.v1 import forwarding_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 MESSAGE_BYTES_MAX: Final = 2 * MIB
 """Batches in one message, unless its first run is larger."""

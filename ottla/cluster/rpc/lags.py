@@ -10,18 +10,18 @@ import grpc
 
 from ottla.cluster.replicas.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import abort
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort
+from ottla.common.runtime.scheduler import paced
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
-from ottla.runtime.scheduler import paced
-from ottla.security.identity import check_broker
 from ottla.v1 import lags_pb2 as pb
 from ottla.v1 import lags_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 LAG_ANSWER_TIMEOUT_MS: Final = 2_000
 """How long a scrape waits for lags from other brokers. Prometheus gives a scrape ten seconds."""

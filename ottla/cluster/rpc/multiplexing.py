@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import grpc
 
-from ottla.grpc_common.errors import abort
+from ottla.common.grpc.errors import abort
+from ottla.common.runtime.outbox import Outbox
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import BrokerNotAvailableError, OttlaError, Result
 from ottla.model.ids import BrokerId
-from ottla.runtime.outbox import Outbox
-from ottla.security.identity import check_broker
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 
 class FromBroker(Protocol):

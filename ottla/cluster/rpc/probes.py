@@ -11,14 +11,14 @@ import grpc
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.rpc.channels import BrokerChannels, is_refused
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.staleness import NoResponse, Standing
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.v1 import probes_pb2 as pb
 from ottla.v1 import probes_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
     ProbeCall = grpc.aio.StreamStreamCall[pb.ProbeLinkRequest, pb.ProbeLinkResponse]
 

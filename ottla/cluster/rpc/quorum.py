@@ -16,12 +16,12 @@ from ottla.cluster.quorum.raft.link import Frame, Frames
 from ottla.cluster.quorum.raft.links import QuorumLinks
 from ottla.cluster.rpc.channels import BrokerChannels, is_refused, why_unconnected
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import abort
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import BrokerNotAvailableError, InvalidRequestError, OttlaError
 from ottla.model.ids import BrokerId
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.identity import check_broker
 from ottla.v1 import quorum_pb2, quorum_pb2_grpc
 
 if TYPE_CHECKING:

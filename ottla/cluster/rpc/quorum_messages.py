@@ -12,6 +12,7 @@ from typing import Final, assert_never
 
 from ottla.cluster.quorum.raft.handshake import Hello
 from ottla.cluster.quorum.raft.link import Accepted, Frame, Refusal
+from ottla.common.grpc.errors import to_message
 from ottla.controller.raft.messages import (
     AppendRequest,
     AppendResponse,
@@ -24,7 +25,6 @@ from ottla.controller.raft.messages import (
     VotersCommitted,
 )
 from ottla.controller.raft.voters import VoterSet
-from ottla.grpc_common.errors import to_message
 from ottla.model.errors import InvalidRequestError, error_for
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.v1 import quorum_pb2

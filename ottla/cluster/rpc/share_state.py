@@ -9,10 +9,11 @@ from uuid import UUID
 import grpc
 
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort, to_message
+from ottla.common.security.identity import check_broker
 from ottla.coordinator.requests import GroupRequest
 from ottla.coordinator.share.requests import ReadShareState, WriteShareState
-from ottla.grpc_common.errors import abort, to_message
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
@@ -29,12 +30,11 @@ from ottla.model.share_state import (
     ShareStateWrite,
     StoredRange,
 )
-from ottla.security.identity import check_broker
 from ottla.v1 import share_state_pb2 as pb
 from ottla.v1 import share_state_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 
 class LocalGroups(Protocol):

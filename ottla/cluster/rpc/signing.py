@@ -13,7 +13,7 @@ from weakref import WeakSet
 
 import grpc
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 
 Sign = Callable[[Address, str], Sequence[str]]
 """Returns the proofs for a call of a method at an address: one per time that it may be now."""

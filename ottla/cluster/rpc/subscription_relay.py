@@ -17,9 +17,10 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.multiplexing import CallingEnd, ServedStreams, ServingEnd
 from ottla.cluster.serving.subscribe import calls
 from ottla.cluster.serving.subscribe.relay import RelaySession
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import to_message
-from ottla.grpc_common.mapping import conversion_of
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import to_message
+from ottla.common.grpc.mapping import conversion_of
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import (
     BrokerNotAvailableError,
     OttlaError,
@@ -29,12 +30,11 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.limits import MIB
-from ottla.runtime.tasks import TaskSupervisor
 from ottla.v1 import subscription_relay_pb2 as pb
 from ottla.v1 import subscription_relay_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 
 MESSAGE_BYTES: Final = 1 * MIB

@@ -21,7 +21,7 @@ from ottla.cluster.api.transactions import (
 )
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.transaction_messages import marker_message, outcomes, partition_message
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import (
     BrokerNotAvailableError,
     error_for,

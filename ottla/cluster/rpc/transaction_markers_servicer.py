@@ -14,17 +14,17 @@ import grpc
 
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
 from ottla.cluster.rpc.transaction_messages import marker, outcomes_message, partition, producer
-from ottla.grpc_common.errors import abort, to_message
+from ottla.common.grpc.errors import abort, to_message
+from ottla.common.runtime.cache import Cache, entry_bytes
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import OttlaError, TransactionCoordinatorFencedError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import SMALL_CACHE_BYTES_MAX
-from ottla.runtime.cache import Cache, entry_bytes
-from ottla.security.identity import check_broker
 from ottla.v1 import transaction_markers_pb2 as pb
 from ottla.v1 import transaction_markers_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 
 class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):

@@ -7,7 +7,7 @@ from typing import Final
 from uuid import UUID
 
 from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarker
-from ottla.grpc_common.errors import to_message
+from ottla.common.grpc.errors import to_message
 from ottla.model.errors import InvalidRequestError, error_for
 from ottla.model.ids import LeaderEpoch, ProducerEpoch, ProducerId, TopicId, TopicPartition
 from ottla.model.transactions import ProducerIdentity

@@ -9,16 +9,16 @@ import grpc
 
 from ottla.cluster.coordination.coordinator.unread import Unread
 from ottla.cluster.rpc.channels import BrokerChannels
-from ottla.config.addresses import Address
-from ottla.grpc_common.errors import abort
+from ottla.common.config.addresses import Address
+from ottla.common.grpc.errors import abort
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.security.identity import check_broker
 from ottla.v1 import unread_records_pb2 as pb
 from ottla.v1 import unread_records_pb2_grpc as pb_grpc
 
 if TYPE_CHECKING:
-    from ottla.grpc_common.errors import Context
+    from ottla.common.grpc.errors import Context
 
 UNREAD_TIMEOUT_MS: Final = 3_000
 """The maintenance of the logs waits this long for a coordinator that does not respond."""

@@ -40,6 +40,7 @@ from pysyncobj.config import SyncObjConf
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport as StockTransport
 
+from ottla.common.runtime.clock import Clock
 from ottla.controller.raft.compaction import Compaction
 from ottla.controller.raft.consensus import Role
 from ottla.controller.raft.elections import Elections, Send, is_majority
@@ -55,7 +56,6 @@ from ottla.controller.raft.stock import RefusedError, SyncObj
 from ottla.controller.raft.voter_changes import VoterChangeRules
 from ottla.controller.raft.voters import VoterSet
 from ottla.model.ids import BrokerId
-from ottla.runtime.clock import Clock
 
 _ROLES = (Role.FOLLOWER, Role.CANDIDATE, Role.LEADER)
 _Row = tuple[bytes, int, int]

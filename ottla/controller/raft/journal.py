@@ -14,9 +14,9 @@ Rules
 * The whole file is replaced atomically when a snapshot has made its beginning obsolete, *and
   whenever it is opened*. Rewriting it on opening truncates a torn tail, aligns the log with the
   snapshot, and persists data that the previous process may have left only in the page cache.
-* A file that lost its last groups looks intact, so a witness (:mod:`ottla.runtime.witness`) records
-  the durable term, vote and commit index. These never decrease, whichever version writes the
-  journal. A copy of the witness is ignored: it may have been made later than that of the journal.
+* A file that lost its last groups looks intact, so a witness (:mod:`ottla.common.runtime.witness`)
+records the durable term, vote and commit index. These never decrease, whichever version writes the
+journal. A copy of the witness is ignored: it may have been made later than that of the journal.
 
 Positions: ``base_index`` is the last entry before the log. A snapshot contains it, and only its
 term is kept here. (A log that has never been compacted begins after entry 1 of term 0, which is the
@@ -35,6 +35,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from ottla.common.runtime.files import File, FileSystem
+from ottla.common.runtime.witness import Witness, read_statements
 from ottla.controller.raft.fatal import Fatal, stop_on_disk_error
 from ottla.controller.raft.journal_format import (
     FILE_HEADER,
@@ -54,8 +56,6 @@ from ottla.controller.raft.snapshots import SnapshotId
 from ottla.controller.raft.voters import KnownVoters, VoterHistory, VoterSet
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
-from ottla.runtime.files import File, FileSystem
-from ottla.runtime.witness import Witness, read_statements
 
 ENTRY_OVERHEAD_BYTES: Final = 32
 """Counted for each entry besides its command, so that a million empty ones are not free."""

@@ -29,11 +29,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.checksum import crc32c
 from ottla.controller.raft.messages import Entry
 from ottla.controller.raft.voters import VoterSet
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, BrokerId
-from ottla.record.checksum import crc32c
 
 FILE_HEADER: Final = b"OTTLAJ\x00\x01"
 GROUP_MARKER: Final = b"\xf5grp"

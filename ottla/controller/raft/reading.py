@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.model.errors import StorageError
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 
 
 def read_metadata_file(file_system: FileSystem, path: Path) -> bytes:

@@ -32,11 +32,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import FileSystem
 from ottla.controller.raft.fatal import Fatal, stop_on_disk_error
 from ottla.controller.raft.reading import read_metadata_file
 from ottla.controller.raft.voters import VoterSet
 from ottla.model.errors import StorageError
-from ottla.runtime.files import FileSystem
 
 SNAPSHOT_SUFFIX: Final = ".snapshot"
 FILE_HEADER: Final = b"OTTLASN\x01"

@@ -26,7 +26,7 @@ from typing import Any, Final, NoReturn
 
 from pysyncobj.version import VERSION
 
-from ottla.runtime.clock import Clock
+from ottla.common.runtime.clock import Clock
 
 PINNED_VERSION: Final = "0.3.17"
 

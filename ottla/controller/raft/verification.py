@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from ottla.common.runtime.files import FileSystem
 from ottla.controller.raft.engine import JOURNAL_FILE, SNAPSHOT_DIRECTORY
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.snapshots import SNAPSHOT_SUFFIX, Snapshot
 from ottla.model.errors import StorageError
-from ottla.runtime.files import FileSystem
 
 
 class VerifiedFile(NamedTuple):

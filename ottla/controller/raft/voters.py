@@ -19,7 +19,7 @@ from typing import Final
 
 from msgspec import DecodeError, Struct, msgpack
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.ids import BrokerId
 
 VOTERS_MAX: Final = 10

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from ottla.wire.codec import read_message, write_message
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages.consumer_protocol_assignment import (
+from ottla.common.wire.codec import read_message, write_message
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.messages.consumer_protocol_assignment import (
     ConsumerProtocolAssignment,
     TopicPartition,
 )
-from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
+from ottla.common.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 _VERSION_BYTES: Final = 2
 _VERSION_MAX: Final = 3

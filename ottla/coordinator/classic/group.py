@@ -42,7 +42,7 @@ from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.classic.log import amended, as_stored, members_of
 from ottla.coordinator.classic.member import PER_MEMBER_BYTES, ClassicMember
 from ottla.coordinator.classic.members import ClassicMembers

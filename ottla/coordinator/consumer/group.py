@@ -37,7 +37,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.group_records import RecordKey, RecordValue
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions, as_lists
 from ottla.coordinator.consumer.current_assignment import CurrentAssignment
 from ottla.coordinator.consumer.member import ConsumerMember, MemberProfile
@@ -76,7 +77,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_EXPRESSIONS_PER_GROUP_MAX
-from ottla.wire.group_records import RecordKey, RecordValue
 
 SILENT_HEARTBEATS: Final = 2
 """Heartbeat intervals after which a running member has reached a new coordinator: one to notice the

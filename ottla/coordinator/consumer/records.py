@@ -2,7 +2,7 @@
 
 A group has one record for its epoch and one for the epoch of its target; each member has one for
 its profile, one for its present and one for its target assignment; and each regular
-expression has one. :mod:`ottla.wire.group_records` has the formats.
+expression has one. :mod:`ottla.common.wire.group_records` has the formats.
 
 :class:`ReplayedGroup` accumulates a group's state while the log is read. It does not check records
 against each other, because records with different keys may come in any order.
@@ -13,14 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from ottla.coordinator.consumer.assignment import Assigned, Partitions
-from ottla.coordinator.consumer.current_assignment import CurrentAssignment, MemberState
-from ottla.coordinator.consumer.member import ClassicProfile, MemberProfile
-from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.requests import MemberProtocol
-from ottla.model.ids import TopicId
-from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX
-from ottla.wire.group_records import (
+from ottla.common.wire.group_records import (
     ClassicMemberMetadata,
     ClassicProtocol,
     ConsumerGroupCurrentMemberAssignmentKey,
@@ -43,6 +36,13 @@ from ottla.wire.group_records import (
     write_record_key,
     write_record_value,
 )
+from ottla.coordinator.consumer.assignment import Assigned, Partitions
+from ottla.coordinator.consumer.current_assignment import CurrentAssignment, MemberState
+from ottla.coordinator.consumer.member import ClassicProfile, MemberProfile
+from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.requests import MemberProtocol
+from ottla.model.ids import TopicId
+from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX
 
 _STATES: Final = frozenset(map(int, MemberState))
 

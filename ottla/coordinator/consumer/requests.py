@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import ConsumerHeartbeat, ConsumerJoin
 from ottla.model.errors import InvalidRequestError, UnsupportedAssignorError
 from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX, GROUP_STRING_BYTES_MAX

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.consumer import records
 from ottla.coordinator.consumer.assignment import NOTHING, Partitions
 from ottla.coordinator.consumer.connections import MemberConnections

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from ottla.common.wire.messages import consumer_protocol_assignment, consumer_protocol_subscription
 from ottla.coordinator.classic.consumer_protocol import read_subscription, write_assignment
 from ottla.coordinator.classic.member import ClassicMember, protocol_bytes
 from ottla.coordinator.consumer.assignment import Assigned, Partitions
@@ -18,7 +19,6 @@ from ottla.model.errors import InconsistentGroupProtocolError
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CONSUMER_SUBSCRIPTION_BYTES_MAX
-from ottla.wire.messages import consumer_protocol_assignment, consumer_protocol_subscription
 
 NamedPartitions = (
     consumer_protocol_assignment.TopicPartition | consumer_protocol_subscription.TopicPartition

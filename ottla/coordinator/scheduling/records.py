@@ -7,13 +7,13 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record import schedule_headers
+from ottla.common.record.builder import size_upper_bound
+from ottla.common.record.key_placement import key_rejection
+from ottla.common.record.scheduled_records import Payload
+from ottla.common.record.validation import RecordCheck
 from ottla.model.errors import InvalidRecordError, MessageTooLargeError, OttlaError
 from ottla.model.ids import TopicId
-from ottla.record import schedule_headers
-from ottla.record.builder import size_upper_bound
-from ottla.record.key_placement import key_rejection
-from ottla.record.scheduled_records import Payload
-from ottla.record.validation import RecordCheck
 
 BARRIER_KEY: Final = b"/"
 """A tombstone with this key changes nothing. Its commit proves that its writer still leads."""

@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from ottla.config.mirroring import read_only_error
+from ottla.common.config.mirroring import read_only_error
+from ottla.common.record.batch import NO_SEQUENCE, BatchHeader, RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.schedule_headers import Cancellation, Scheduling
+from ottla.common.record.scheduled_records import Payload, stored_key, stored_value
 from ottla.coordinator.scheduling.records import Target
 from ottla.model.limits import KIB, SEQUENCE_MAX
-from ottla.record.batch import NO_SEQUENCE, BatchHeader, RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.schedule_headers import Cancellation, Scheduling
-from ottla.record.scheduled_records import Payload, stored_key, stored_value
 
 PIECE_BYTES_MAX: Final = 4 * KIB
 """The size of a stored batch, unless its only record is larger."""

@@ -29,6 +29,9 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.key_hash import placement_for
+from ottla.common.record.scheduled_records import Payload, due_ms_of
 from ottla.coordinator.scheduling.entries import (
     DueQueue,
     EntryIndex,
@@ -41,9 +44,6 @@ from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
 from ottla.model.errors import OttlaError, TopicFullError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import BATCH_BYTES_MAX, KIB
-from ottla.record.builder import BatchBuilder
-from ottla.record.key_hash import placement_for
-from ottla.record.scheduled_records import Payload, due_ms_of
 
 ROUND_RECORDS_MAX: Final = 400
 """Entries taken or tombstones written at a time: a few milliseconds of work."""

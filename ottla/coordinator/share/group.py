@@ -16,7 +16,16 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.config.share_settings import ShareSettings
+from ottla.common.config.brokers.share_settings import ShareSettings
+from ottla.common.wire.group_records import write_record_key, write_record_value
+from ottla.common.wire.share_records import (
+    ShareGroupCurrentMemberAssignmentKey,
+    ShareGroupCurrentMemberAssignmentValue,
+    ShareGroupMemberMetadataKey,
+    ShareGroupMemberMetadataValue,
+    ShareGroupMetadataKey,
+    ShareGroupMetadataValue,
+)
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.interests import NO_INTERESTS, Interests
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin
@@ -35,15 +44,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicId
 from ottla.model.image import ClusterImage
 from ottla.model.share_state import SharePartitionId
-from ottla.wire.group_records import write_record_key, write_record_value
-from ottla.wire.share_records import (
-    ShareGroupCurrentMemberAssignmentKey,
-    ShareGroupCurrentMemberAssignmentValue,
-    ShareGroupMemberMetadataKey,
-    ShareGroupMemberMetadataValue,
-    ShareGroupMetadataKey,
-    ShareGroupMetadataValue,
-)
 
 _MEMBER_BYTES: Final = 500
 _TOPIC_BYTES: Final = 100

@@ -12,13 +12,8 @@ from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field
 
-from ottla.coordinator.effects import Effects
-from ottla.coordinator.share.group import ShareGroup, ShareMember, member_tombstones
-from ottla.coordinator.share.partition_state import PartitionState
-from ottla.model.ids import TopicId
-from ottla.model.share_state import SharePartitionId
-from ottla.wire.group_records import RecordValue, read_record_value
-from ottla.wire.share_records import (
+from ottla.common.wire.group_records import RecordValue, read_record_value
+from ottla.common.wire.share_records import (
     ShareGroupCurrentMemberAssignmentKey,
     ShareGroupCurrentMemberAssignmentValue,
     ShareGroupMemberMetadataKey,
@@ -31,6 +26,11 @@ from ottla.wire.share_records import (
     ShareStateValue,
     read_share_key,
 )
+from ottla.coordinator.effects import Effects
+from ottla.coordinator.share.group import ShareGroup, ShareMember, member_tombstones
+from ottla.coordinator.share.partition_state import PartitionState
+from ottla.model.ids import TopicId
+from ottla.model.share_state import SharePartitionId
 
 
 class _StoredGroup(Struct):

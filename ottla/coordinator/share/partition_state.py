@@ -8,8 +8,9 @@ Every record has the state epoch and the sequence of its write. Loading applies 
 have the snapshot's epoch and a higher sequence, in the order of their sequences. It does not depend
 on the order in the log, and ignores slots that have not been overwritten since they were freed.
 
-An erasure removes all causes from the log (:mod:`ottla.erasing.job_errors`). So it is followed by a
-snapshot with the causes that it does not reach; the partition's leader writes the others again.
+An erasure removes all causes from the log (:mod:`ottla.common.erasing.job_errors`). So it is
+followed by a snapshot with the causes that it does not reach; the partition's leader writes the
+others again.
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ import struct
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from ottla.config.share_settings import RECORD_LOCKS_MAX
+from ottla.common.config.brokers.share_settings import RECORD_LOCKS_MAX
+from ottla.common.wire.group_records import write_record_key, write_record_value
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.share_records import ShareStateKey, ShareStateRange, ShareStateValue
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import NO_LEADER_EPOCH
 from ottla.coordinator.share.ranges import FINISHED, below, has_causes, merged, without_causes
@@ -36,9 +40,6 @@ from ottla.model.share_state import (
     ShareStateWrite,
     StoredRange,
 )
-from ottla.wire.group_records import write_record_key, write_record_value
-from ottla.wire.malformed import MalformedError
-from ottla.wire.share_records import ShareStateKey, ShareStateRange, ShareStateValue
 
 UPDATE_SLOTS_MAX: Final = 256
 """Updates between two snapshots. The largest snapshot then costs a few kilobytes per write."""

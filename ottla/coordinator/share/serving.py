@@ -19,6 +19,8 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ottla.common.wire.group_records import write_record_key, write_record_value
+from ottla.common.wire.share_records import ShareStateEpochKey, ShareStateEpochValue
 from ottla.coordinator.effects import Effects, GroupRecord
 from ottla.coordinator.group_table import GroupTable
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, GroupRequest
@@ -59,8 +61,6 @@ from ottla.model.limits import (
 )
 from ottla.model.share_state import SharePartitionId, ShareState, ShareStateRead, ShareStateWrite
 from ottla.model.wording import counted
-from ottla.wire.group_records import write_record_key, write_record_value
-from ottla.wire.share_records import ShareStateEpochKey, ShareStateEpochValue
 
 _ID_CHARACTERS_MAX: Final = GROUP_STRING_BYTES_MAX // 4
 

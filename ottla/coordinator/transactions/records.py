@@ -1,6 +1,6 @@
 """Converts the records of transactional ids to and from Kafka's format.
 
-:mod:`ottla.wire.transaction_records` has the formats.
+:mod:`ottla.common.wire.transaction_records` has the formats.
 """
 
 from __future__ import annotations
@@ -8,17 +8,17 @@ from __future__ import annotations
 from itertools import groupby
 from typing import Final
 
-from ottla.coordinator.effects import GroupRecord
-from ottla.coordinator.transactions.metadata import TransactionMetadata
-from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
-from ottla.model.transactions import ProducerIdentity, TransactionState
-from ottla.wire.group_records import read_record_value, write_record_key, write_record_value
-from ottla.wire.malformed import MalformedError
-from ottla.wire.transaction_records import (
+from ottla.common.wire.group_records import read_record_value, write_record_key, write_record_value
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.transaction_records import (
     TransactionLogKey,
     TransactionLogValue,
     TransactionPartitions,
 )
+from ottla.coordinator.effects import GroupRecord
+from ottla.coordinator.transactions.metadata import TransactionMetadata
+from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
+from ottla.model.transactions import ProducerIdentity, TransactionState
 
 _STATES: Final = (
     TransactionState.EMPTY,
@@ -66,7 +66,7 @@ def transaction_tombstone(transactional_id: str) -> GroupRecord:
 
 
 def read_transaction(content: bytes) -> TransactionMetadata:
-    """Read the value of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
+    """Read the value of a record. Raises :exc:`~ottla.common.wire.malformed.MalformedError`."""
     value = read_record_value(TransactionLogValue, content)
     if not 0 <= value.transaction_status < len(_STATES):
         raise MalformedError(f"{value.transaction_status} is not a valid transaction state")

@@ -28,7 +28,8 @@ from collections.abc import Callable, Collection, Iterator
 from itertools import islice, starmap, takewhile
 from typing import Any, Final
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
+from ottla.common.wire.transaction_records import read_transaction_key
 from ottla.coordinator.effects import Effects, GroupRecord, Token
 from ottla.coordinator.memory import CoordinatorMemory
 from ottla.coordinator.stored_time import ClockReading, StoredTime
@@ -73,7 +74,6 @@ from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.transactions import TransactionState
-from ottla.wire.transaction_records import read_transaction_key
 
 TRANSACTIONAL_IDS_PER_SHARD_MAX: Final = 200_000
 """Transactional ids in one partition of ``__transaction_state``: about 100 MB of memory, and ten
@@ -137,7 +137,7 @@ class TransactionShard:
     # --- The log ---
 
     def replay(self, key: bytes, value: bytes | None) -> None:
-        """Take note of a record. Raises :exc:`~ottla.wire.malformed.MalformedError`."""
+        """Take note of a record. Raises :exc:`~ottla.common.wire.malformed.MalformedError`."""
         transactional_id = read_transaction_key(key)
         if transactional_id is None:
             return

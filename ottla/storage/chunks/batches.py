@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
+from ottla.common.record.batch import BatchHeader, RecordBatch, TimestampType, with_header
+from ottla.common.record.compression import Buffer
+from ottla.common.record.keys import record_ends
+from ottla.common.record.records import iterate_records, record_bytes
+from ottla.common.record.rewriting import gap, with_records
+from ottla.common.record.transaction_markers import read_marker
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.limits import RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import BatchHeader, RecordBatch, TimestampType, with_header
-from ottla.record.compression import Buffer
-from ottla.record.keys import record_ends
-from ottla.record.records import iterate_records, record_bytes
-from ottla.record.rewriting import gap, with_records
-from ottla.record.transaction_markers import read_marker
 
 
 def batches_in(content: Buffer) -> Iterator[RecordBatch]:

@@ -8,12 +8,12 @@ from operator import attrgetter
 
 from msgspec import Struct
 
+from ottla.common.record.batch import BatchHeader, crc_matches
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import Buffer
 from ottla.model.archive import ArchivedEpoch, ArchiveEntry
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import BatchHeader, crc_matches
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, first_record_ms
 from ottla.storage.chunks.names import arrival_of
 
@@ -44,7 +44,7 @@ def examine(
     """Return ``None`` for damage, or for a batch of another leader epoch than the log had there.
 
     ``rival_sizes`` are those of the objects at the same offset. It yields after each batch, for
-    :func:`ottla.runtime.scheduler.in_slices`.
+    :func:`ottla.common.runtime.scheduler.in_slices`.
     """
     first: BatchHeader | None = None
     end_offset = records = checksum = crc_sum = size_bytes = 0

@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from ottla.common.record.batch import BatchHeader, read_header
+from ottla.common.runtime.files import Buffer, File, FileSystem
 from ottla.model.archive import ArchiveEntry
 from ottla.model.limits import KIB
-from ottla.record.batch import BatchHeader, read_header
-from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.storage.chunks.batches import batches_in, contiguous
 from ottla.storage.log.counting import count_batches
 from ottla.storage.log.lookups import latest_record

@@ -25,11 +25,11 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import Struct
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import Buffer
 from ottla.model.archive import Archive
 from ottla.model.ids import TopicId
 from ottla.model.replacing import replace
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 
 TOPICS: Final = "topics"
 SCHEMAS: Final = "schemas"

@@ -20,9 +20,9 @@ from typing import Final
 
 import msgspec
 
+from ottla.common.record.checksum import crc32c
 from ottla.model.archive import ArchiveEntry
 from ottla.model.retention import aged_from_ms
-from ottla.record.checksum import crc32c
 
 PAGE_ENTRIES: Final = 64
 """A page is then 16 kB, and four levels hold 250 TB."""

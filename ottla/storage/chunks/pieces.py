@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from ottla.common.record.batch import RecordBatch
 from ottla.model.archive_repair import Piece
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import only_offsets
 from ottla.storage.chunks.names import is_placeholder
 

@@ -87,7 +87,7 @@ def rebuild(
 ) -> Generator[None, None, list[ArchiveEntry]]:
     """Return chunks and placeholders that cover a lost page, or a placeholder.
 
-    It yields for :func:`ottla.runtime.scheduler.in_slices`.
+    It yields for :func:`ottla.common.runtime.scheduler.in_slices`.
     """
     within = [each for each in found if lost.contains(each.entry)]
     ours = [each for each in within if not is_kept(each.entry.name, evidence.kept)]

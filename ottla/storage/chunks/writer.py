@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import BatchHeader, RecordBatch, crc_matches
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import Buffer
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import BatchHeader, RecordBatch, crc_matches
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 from ottla.storage.chunks.batches import batches_in, commit_time_ms, only_offsets
 from ottla.storage.chunks.chunk import Chunk, LastBatch, StoredFile
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from operator import attrgetter
 from typing import Final
 
-from ottla.record.batch import BatchHeader
+from ottla.common.record.batch import BatchHeader
 from ottla.storage.compaction.rules import Aborted
 
 _FIRST_OFFSET: Final = attrgetter("first_offset")

@@ -31,11 +31,17 @@ from collections.abc import Sequence
 from copy import copy
 from typing import Final
 
+from ottla.common.record.batch import BatchHeader, RecordBatch
+from ottla.common.record.keys import KeyScan, record_ends, scan_keys
+from ottla.common.record.records import record_bytes
+from ottla.common.record.rewriting import (
+    REMOVAL_MARK_MS,
+    gap,
+    is_gap,
+    with_records,
+    without_records,
+)
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
-from ottla.record.batch import BatchHeader, RecordBatch
-from ottla.record.keys import KeyScan, record_ends, scan_keys
-from ottla.record.records import record_bytes
-from ottla.record.rewriting import REMOVAL_MARK_MS, gap, is_gap, with_records, without_records
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.key_hashes import KeyHashes, KnownKeys
 from ottla.storage.compaction.latest_offsets import LatestOffsets

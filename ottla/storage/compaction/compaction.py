@@ -20,9 +20,9 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from ottla.record.batch import HEADER_BYTES
-from ottla.record.rewriting import is_gap
-from ottla.runtime.files import FileSystem
+from ottla.common.record.batch import HEADER_BYTES
+from ottla.common.record.rewriting import is_gap
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.batch_filter import BatchFilter
 from ottla.storage.compaction.key_hashes import KeyHashes

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.filter import Eraser
 from ottla.storage.compaction.rewriter import CompactedGroup, SegmentRewriter
 from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.compaction.space import SpaceWithdrawnError

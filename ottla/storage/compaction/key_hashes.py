@@ -25,11 +25,11 @@ from struct import Struct
 from typing import Final, NamedTuple, cast
 from zlib import crc32
 
+from ottla.common.record.batch import BatchHeader
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import File, FileSystem
+from ottla.common.runtime.unreadable import read_around_bad_sectors
 from ottla.model.limits import MIB
-from ottla.record.batch import BatchHeader
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import File, FileSystem
-from ottla.runtime.unreadable import read_around_bad_sectors
 from ottla.storage.compaction.space import AskForSpace, WritePlanned, unlimited
 
 FILE_NAME: Final = "log-compaction-keys"

@@ -24,10 +24,10 @@ from itertools import islice
 from typing import Final, cast
 from zlib import crc32
 
+from ottla.common.record.batch import BatchHeader, RecordBatch
+from ottla.common.record.keys import scan_keys
+from ottla.common.record.records import record_bytes
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
-from ottla.record.batch import BatchHeader, RecordBatch
-from ottla.record.keys import scan_keys
-from ottla.record.records import record_bytes
 from ottla.storage.compaction.aborted import AbortedTransactions
 
 BYTES_PER_KEY: Final = 220

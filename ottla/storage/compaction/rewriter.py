@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.record.batch import HEADER_BYTES, RecordBatch
-from ottla.record.rewriting import is_gap
-from ottla.runtime.files import File, FileSystem
+from ottla.common.record.batch import HEADER_BYTES, RecordBatch
+from ottla.common.record.rewriting import is_gap
+from ottla.common.runtime.files import File, FileSystem
 from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.compaction.space import AskForSpace, SegmentPlanned

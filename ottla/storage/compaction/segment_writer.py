@@ -2,10 +2,10 @@
 
 The new segment covers the same offsets as the old ones together. Unchanged batches are copied as
 bytes; if there is only one segment and nothing in it changes, nothing is written. Offsets that no
-longer have a batch are filled with gaps (:func:`~ottla.record.rewriting.gap`), one per leader
-epoch, so that other replicas learn the epochs too. A gap with a removal mark ends with the last
-batch that had such a mark: a replica whose log ends after that has missed nothing, and must not be
-rebuilt.
+longer have a batch are filled with gaps (:func:`~ottla.common.record.rewriting.gap`), one per
+leader epoch, so that other replicas learn the epochs too. A gap with a removal mark ends with the
+last batch that had such a mark: a replica whose log ends after that has missed nothing, and must
+not be rebuilt.
 
 Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in ``.cleaned``, so a
 crash leaves only garbage; :mod:`ottla.storage.log.swapping` makes the segment part of the log.
@@ -17,10 +17,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.rewriting import gap, has_removal_mark, is_gap
+from ottla.common.runtime.files import Buffer, File, FileSystem
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch
-from ottla.record.rewriting import gap, has_removal_mark, is_gap
-from ottla.runtime.files import Buffer, File, FileSystem
 from ottla.storage.compaction.space import AskForSpace, SpaceWithdrawnError, WritePlanned, unlimited
 from ottla.storage.format import (
     CLEANED_SUFFIX,

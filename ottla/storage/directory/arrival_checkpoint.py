@@ -13,10 +13,10 @@ from itertools import batched, chain
 from pathlib import Path
 from typing import Final
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.ids import TopicId
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.log.arrivals import Mark
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text

@@ -30,6 +30,9 @@ from uuid import UUID
 
 from msgspec import Struct
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.model.errors import StorageError
 from ottla.model.ids import (
     NO_BROKER_EPOCH,
@@ -39,9 +42,6 @@ from ottla.model.ids import (
     Offset,
     TopicPartition,
 )
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 

@@ -17,10 +17,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from uuid import UUID
 
+from ottla.common.runtime.files import DirectoryLock, FileSystem
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.runtime.files import DirectoryLock, FileSystem
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
     MetaProperties,

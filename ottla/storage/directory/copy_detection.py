@@ -21,10 +21,10 @@ from pathlib import Path
 from typing import Final
 from uuid import UUID
 
+from ottla.common.runtime.file_errors import NO_ROOM
+from ottla.common.runtime.files import FileSystem
 from ottla.model.ids import BrokerEpoch
 from ottla.model.replacing import replace
-from ottla.runtime.file_errors import NO_ROOM
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.checkpoints import META_PROPERTIES_FILE, MetaProperties
 
 ORIGINAL_FILE: Final = "original-directory"

@@ -6,7 +6,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 
 PROBE_FILE: Final = ".disk-probe"
 """Its content means nothing. It is overwritten, like the journal, so that no metadata is synced."""

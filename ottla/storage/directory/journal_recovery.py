@@ -13,10 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from ottla.common.runtime.file_errors import NO_ROOM
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_file_around_bad_sectors
 from ottla.model.ids import TopicId, TopicPartition
-from ottla.runtime.file_errors import NO_ROOM
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_file_around_bad_sectors
 from ottla.storage.journal.contents import read_journal
 from ottla.storage.journal.entries import PART_HEADER, LogKey, Part, log_key, partition_of, parts_in
 from ottla.storage.journal.journal import Journal

@@ -10,7 +10,8 @@ from uuid import UUID
 
 from msgspec import Struct
 
-from ottla.erasing.origins import Decode
+from ottla.common.erasing.origins import Decode
+from ottla.common.runtime.files import FileSystem
 from ottla.model.administration import KeptTruncation
 from ottla.model.deleted_topics import DeletedTopics
 from ottla.model.erasures import Erasure
@@ -20,7 +21,6 @@ from ottla.model.ids import (
     TopicId,
     TopicPartition,
 )
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.kept_erasing import erase_kept, kept_eraser
 from ottla.storage.directory.kept_records import KeptRecords, keep_records, list_kept
 from ottla.storage.directory.log_removals import Removal

@@ -16,14 +16,14 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, cast
 
-from ottla.erasing.filter import Eraser
-from ottla.erasing.origins import Decode
+from ottla.common.erasing.filter import Eraser
+from ottla.common.erasing.origins import Decode
+from ottla.common.runtime.files import Buffer, File, FileSystem
+from ottla.common.runtime.unreadable import read_around_bad_sectors
 from ottla.model.erasures import Erasure, ReachKind, TopicReach
 from ottla.model.ids import TopicId
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from ottla.runtime.files import Buffer, File, FileSystem
-from ottla.runtime.unreadable import read_around_bad_sectors
 from ottla.storage.compaction.key_hashes import FILE_NAME as KEY_HASHES_FILE
 from ottla.storage.directory.partition_files import (
     TEMPORARY_SUFFIX,

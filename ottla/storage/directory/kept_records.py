@@ -19,12 +19,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import iterate_batches
+from ottla.common.runtime.files import File, FileSystem
 from ottla.model.administration import KeptTruncation
 from ottla.model.ids import NO_PRODUCER_ID, Offset, TopicId
 from ottla.model.limits import MIB
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import iterate_batches
-from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_directories import truncated_partition
 from ottla.storage.directory.partition_metadata import FILE_NAME, encode_partition_metadata
 from ottla.storage.format import LOG_SUFFIX, segment_file

@@ -18,8 +18,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import File, FileSystem
 from ottla.model.ids import TopicId, TopicPartition
-from ottla.runtime.files import File, FileSystem
 from ottla.storage.directory.partition_metadata import FILE_NAME as PARTITION_METADATA_FILE
 from ottla.storage.directory.partition_metadata import encode_partition_metadata
 from ottla.storage.format import LOG_SUFFIX, segment_file

@@ -16,14 +16,14 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Final
 
+from ottla.common.runtime.file_errors import NO_ROOM
+from ottla.common.runtime.files import FileSystem
 from ottla.model.errors import StorageError
 from ottla.model.ids import (
     Offset,
     TopicId,
     TopicPartition,
 )
-from ottla.runtime.file_errors import NO_ROOM
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.arrival_checkpoint import read_arrivals, write_arrivals
 from ottla.storage.directory.checkpoints import (
     DirectoryCheckpoints,

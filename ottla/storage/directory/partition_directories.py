@@ -27,8 +27,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from uuid import UUID
 
+from ottla.common.runtime.files import FileSystem
 from ottla.model.ids import TopicPartition
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.partition_files import (
     TEMPORARY_SUFFIX,
     has_log,

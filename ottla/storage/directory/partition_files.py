@@ -24,7 +24,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.compaction.key_hashes import FILE_NAME as KEY_HASHES_FILE
 from ottla.storage.directory.partition_metadata import FILE_NAME as PARTITION_METADATA_FILE
 from ottla.storage.format import (
@@ -43,7 +43,8 @@ from ottla.storage.log.split_note import FILE_NAME as SPLIT_NOTE_FILE
 from ottla.storage.log.truncation_note import FILE_NAME as CUT_MARK_FILE
 
 TEMPORARY_SUFFIX: Final = ".tmp"
-"""What :meth:`~ottla.runtime.files.FileSystem.replace` adds to a name until the file is whole."""
+"""What :meth:`~ottla.common.runtime.files.FileSystem.replace` adds to a name until the file is
+whole."""
 
 FILES_OF_LOGS: Final = frozenset(
     {

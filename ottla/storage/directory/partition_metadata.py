@@ -12,10 +12,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicId
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 

@@ -18,10 +18,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.directory.checkpoints import DamagedCheckpointError
 
 VOTERS_FILE: Final = "quorum-voters"

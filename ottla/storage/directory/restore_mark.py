@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.directory.claim import DataDirectoryError
 
 RESTORE_MARK: Final = "restore-incomplete"

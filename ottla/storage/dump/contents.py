@@ -24,7 +24,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.directory import arrival_checkpoint
 from ottla.storage.directory.checkpoints import (
     CLEAN_SHUTDOWN_FILE,

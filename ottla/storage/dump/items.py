@@ -6,8 +6,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ottla.record.batch import BatchHeader
-from ottla.record.records import Record
+from ottla.common.record.batch import BatchHeader
+from ottla.common.record.records import Record
 from ottla.storage.log.earlier_batches import EarlierBatch
 from ottla.storage.log.producer_state import ProducerEntry
 from ottla.storage.segment.offset_index import OffsetPosition

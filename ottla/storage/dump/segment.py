@@ -11,12 +11,12 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
+from ottla.common.record.batch import BatchHeader, RecordBatch
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import BatchHeader, RecordBatch
-from ottla.record.records import Record, iterate_records
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.dump.items import BatchItem, FileItem, Finding, Item
 from ottla.storage.format import (
     LOG_SUFFIX,

@@ -17,9 +17,9 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_file_around_bad_sectors
 from ottla.model.ids import TopicPartition
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_file_around_bad_sectors
 from ottla.storage.directory.checkpoints import (
     META_PROPERTIES_FILE,
     CleanShutdownMarker,

@@ -5,8 +5,8 @@
     one in the middle     7  ?? 9  10            damage: acknowledged records may be lost
     the end is lost       7  8                   damage, if the witness has recorded entry 9
 
-The *witness* (:mod:`ottla.runtime.witness`) is outside the journal's directory. It exists only
-while the journal has files, and records only what is durable, so no crash leaves it ahead::
+The *witness* (:mod:`ottla.common.runtime.witness`) is outside the journal's directory. It exists
+only while the journal has files, and records only what is durable, so no crash leaves it ahead::
 
     statement   8 token | uint64 number of the next entry | uint64 total size of the files
 
@@ -27,10 +27,10 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_file_around_bad_sectors
+from ottla.common.runtime.witness import read_statements
 from ottla.model.limits import KIB, MIB
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_file_around_bad_sectors
-from ottla.runtime.witness import read_statements
 from ottla.storage.journal.entries import TOKEN_BYTES, Entry, LogKey, Part, entries_in, parts_in
 
 JOURNAL_DIRECTORY: Final = "journal"

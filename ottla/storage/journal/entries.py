@@ -20,8 +20,8 @@ from typing import Final
 
 import msgspec
 
+from ottla.common.record.checksum import crc32c
 from ottla.model.ids import TopicId
-from ottla.record.checksum import crc32c
 
 TOKEN_BYTES: Final = 8
 NO_EPOCH: Final = -1

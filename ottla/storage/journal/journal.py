@@ -30,11 +30,11 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from ottla.common.runtime.file_errors import NO_DESCRIPTOR, NO_ROOM
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import overwrite_bad_blocks
+from ottla.common.runtime.witness import Witness
 from ottla.model.limits import KIB
-from ottla.runtime.file_errors import NO_DESCRIPTOR, NO_ROOM
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import overwrite_bad_blocks
-from ottla.runtime.witness import Witness
 from ottla.storage.journal.contents import (
     JOURNAL_DIRECTORY,
     JOURNAL_FILE_BYTES,

@@ -14,9 +14,9 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import File
+from ottla.common.runtime.unreadable import overwrite_bad_blocks
 from ottla.model.limits import KIB
-from ottla.runtime.files import File
-from ottla.runtime.unreadable import overwrite_bad_blocks
 from ottla.storage.journal.entries import ENTRY_HEADER_BYTES, TOKEN_BYTES
 
 SCRUB_STEP_BYTES: Final = 256 * KIB

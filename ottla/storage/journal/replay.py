@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import CorruptMessageError
-from ottla.record.batch import split_batches
 from ottla.storage.journal.entries import NO_EPOCH, Part
 
 

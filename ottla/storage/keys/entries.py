@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from hashlib import blake2s
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import BatchHeader
+from ottla.common.record.keys import scan_keys_in_steps, stand_in
 from ottla.model.ids import Offset
-from ottla.record.batch import BatchHeader
-from ottla.record.keys import scan_keys_in_steps, stand_in
 
 DIGEST_BYTES: Final = 16
 POSITION_BYTES: Final = 8

@@ -19,9 +19,9 @@ from typing import Final
 
 from msgspec import DecodeError, json
 
+from ottla.common.runtime.files import FileSystem
 from ottla.model.errors import StorageError
 from ottla.model.replacing import replace
-from ottla.runtime.files import FileSystem
 from ottla.storage.directory.partition_files import KEY_INDEX_FILE, remove_key_index
 from ottla.storage.keys.entries import ALL_OFFSETS, ENTRY_BYTES, Entry, bounds
 from ottla.storage.keys.runs import (

@@ -22,8 +22,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.checksum import crc32c
 from ottla.model.errors import StorageError
-from ottla.record.checksum import crc32c
 from ottla.storage.keys.entries import ENTRY_BYTES
 
 RUN_ID_BYTES: Final = 8

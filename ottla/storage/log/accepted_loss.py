@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from ottla.common.runtime.files import FileSystem
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.runtime.files import FileSystem
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.loss_mark import read_loss_mark, remove_loss_mark

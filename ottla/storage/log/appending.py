@@ -21,11 +21,7 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import Final
 
-from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError, StorageError
-from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
-from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from ottla.model.replacing import replace
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     BASE_BYTES,
     CONTROL_BIT,
     STAMPED,
@@ -33,8 +29,12 @@ from ottla.record.batch import (
     RecordBatch,
     restamped,
 )
-from ottla.record.transaction_markers import read_marker
-from ottla.runtime.files import Buffer
+from ottla.common.record.transaction_markers import read_marker
+from ottla.common.runtime.files import Buffer
+from ottla.model.errors import OffsetOutOfRangeError, RecordListTooLargeError, StorageError
+from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
+from ottla.model.limits import TAIL_APPEND_BYTES_MAX
+from ottla.model.replacing import replace
 from ottla.storage.log.producer_replay import remember
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.segment import Extent, Span

@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from math import inf
 
+from ottla.common.record.batch import STAMPED, BatchHeader, split_batches
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import STAMPED, BatchHeader, split_batches
 from ottla.storage.journal.entries import NO_EPOCH
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
 from ottla.storage.log.state import LogState

@@ -18,9 +18,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.storage.compaction.rules import CompactedTo
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ottla.common.runtime.files import FileSystem
 from ottla.model.administration import CompactionProgress
 from ottla.model.ids import NO_OFFSET, Offset
 from ottla.model.replacing import replace
-from ottla.runtime.files import FileSystem
 from ottla.storage.compaction.planning import DueCompaction, due_compaction, progress_of
 from ottla.storage.compaction.rules import Aborted, CompactionRules, KnownProducer
 from ottla.storage.log.compaction_note import read_compacted_to

@@ -18,9 +18,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import BatchHeader, RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.ids import NO_OFFSET, Offset
-from ottla.record.batch import BatchHeader, RecordBatch
-from ottla.record.records import iterate_records
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted
 from ottla.storage.log.compaction_note import read_compacted_to

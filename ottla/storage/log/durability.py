@@ -25,8 +25,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from ottla.runtime.file_errors import synced
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.file_errors import synced
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.log.leader_epochs import FILE_NAME as EPOCHS_FILE
 from ottla.storage.log.leader_epochs import EpochStart, LeaderEpochs
 from ottla.storage.log.truncation_note import (

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final, NamedTuple
 
-from ottla.record.checksum import crc32c
+from ottla.common.record.checksum import crc32c
 
 VERSION: Final = 1
 _PREFIX: Final = Struct(">hI")

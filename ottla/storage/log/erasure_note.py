@@ -21,11 +21,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 
 FILE_NAME: Final = "log-erasure-checkpoint"

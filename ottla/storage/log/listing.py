@@ -15,7 +15,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.directory.partition_files import (
     is_compacted,
     is_marked_deleted,

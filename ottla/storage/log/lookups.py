@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from ottla.common.runtime.file_errors import passes
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.runtime.file_errors import passes
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.state import LogState
 from ottla.storage.segment.segment import Segment

@@ -19,8 +19,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.storage.log_config import INT64_MAX
 from ottla.storage.text_checkpoint import decode_lines, encode_lines
 

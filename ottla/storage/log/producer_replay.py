@@ -2,15 +2,15 @@
 
 The state is a function of the batches. :func:`remember` applies one batch; leader, follower and
 recovery all use it. It needs only the header, except for a control batch, whose single record says
-how a transaction ended (:mod:`ottla.record.transaction_markers`).
+how a transaction ended (:mod:`ottla.common.record.transaction_markers`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ottla.record.batch import RecordBatch
-from ottla.record.transaction_markers import read_marker
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.transaction_markers import read_marker
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.segment.batch_scan import BatchScan, read_bytes
 from ottla.storage.segment.reader import SegmentReader, trusting_index_first

@@ -18,8 +18,8 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.storage.format import PRODUCERS_SUFFIX, SNAPSHOT_SUFFIX, segment_file
 from ottla.storage.log.earlier_batches import EarlierBatch, decode_earlier, encode_earlier
 from ottla.storage.log.producer_state import ProducerStates

@@ -57,6 +57,8 @@ from typing import Final, NamedTuple
 import msgspec
 from sortedcontainers import SortedDict
 
+from ottla.common.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
+from ottla.common.record.checksum import crc32c
 from ottla.model.errors import (
     InvalidProducerEpochError,
     InvalidTransactionStateError,
@@ -67,8 +69,6 @@ from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, ProducerEpoch, P
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, SEQUENCE_MAX
 from ottla.model.producers import EncodedProducers
 from ottla.model.publishers import PUBLISHER_ID_MIN, number_of
-from ottla.record.batch import CONTROL_BIT, NO_SEQUENCE, TRANSACTIONAL_BIT, BatchHeader
-from ottla.record.checksum import crc32c
 from ottla.storage.log.earlier_batches import EarlierBatch, decode_earlier, encode_earlier
 
 PRODUCERS_PER_PARTITION_MAX: Final = 100_000

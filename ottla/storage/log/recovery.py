@@ -48,11 +48,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.errors import InvalidRecordError, StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.log_condition import LogCondition
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import LOG_SUFFIX, TIME_INDEX_SUFFIX, segment_file
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.entries import NO_EPOCH, Part

@@ -25,8 +25,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from ottla.runtime.file_errors import passes
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.file_errors import passes
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.format import DELETED_SUFFIX, SEGMENT_SUFFIXES, segment_file
 from ottla.storage.locks import ReadLock
 from ottla.storage.segment.segment import Segment

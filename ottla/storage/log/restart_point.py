@@ -21,11 +21,11 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.file_errors import is_medium_error
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.limits import KIB
-from ottla.record.checksum import crc32c
-from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import (
     LOG_SUFFIX,
     OFFSET_INDEX_SUFFIX,

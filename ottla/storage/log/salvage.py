@@ -1,7 +1,7 @@
 """Salvages the intact part of a damaged log, after an operator found no better replica.
 
 Corrupt and unreadable batches are removed. All others keep their offsets, also after the damage. A
-*gap* replaces the lost records, as after compaction (:mod:`ottla.record.rewriting`).
+*gap* replaces the lost records, as after compaction (:mod:`ottla.common.record.rewriting`).
 
     before    [ 0 .. 9 ][ ???????? ][ 30 .. 41 ]            [ 90 .. 99 ] ????
     after     [ 0 .. 9 ][ gap: 10 .. 29 ][ 30 .. 41 ][ gap: 42 .. 89 ][ 90 .. 99 ]
@@ -17,10 +17,10 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from ottla.common.record.rewriting import gap
+from ottla.common.runtime.files import File, FileSystem
+from ottla.common.runtime.unreadable import Readable, read_around_bad_sectors
 from ottla.model.limits import MIB
-from ottla.record.rewriting import gap
-from ottla.runtime.files import File, FileSystem
-from ottla.runtime.unreadable import Readable, read_around_bad_sectors
 from ottla.storage.directory.partition_files import TEMPORARY_SUFFIX, remove_key_index
 from ottla.storage.format import LOG_SUFFIX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.log.listing import tidy_directory

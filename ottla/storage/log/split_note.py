@@ -20,10 +20,10 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
+from ottla.common.record.batch import HEADER_BYTES, read_header
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import read_whole_file
 from ottla.model.errors import CorruptMessageError
-from ottla.record.batch import HEADER_BYTES, read_header
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import read_whole_file
 from ottla.storage.format import (
     LOG_SUFFIX,
     OFFSET_INDEX_SUFFIX,

@@ -27,9 +27,9 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from ottla.common.runtime.file_errors import passes
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.producers import EncodedProducers
-from ottla.runtime.file_errors import passes
 from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.format import (
     CLEANED_SUFFIX,

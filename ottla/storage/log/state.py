@@ -13,10 +13,10 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import Buffer, FileSystem
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES
-from ottla.runtime.files import Buffer, FileSystem
 from ottla.storage.format import LOG_SUFFIX
 from ottla.storage.io_errors import storage_error
 from ottla.storage.locks import ReadLock

@@ -13,9 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from ottla.model.errors import CorruptMessageError
-from ottla.model.limits import MIB
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     HEADER,
     HEADER_BYTES,
     MAGIC,
@@ -24,8 +22,10 @@ from ottla.record.batch import (
     crc_matches,
     read_header,
 )
-from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import File
+from ottla.common.runtime.file_errors import is_medium_error
+from ottla.common.runtime.files import File
+from ottla.model.errors import CorruptMessageError
+from ottla.model.limits import MIB
 from ottla.storage.segment.damage import Damage, read_after_error
 from ottla.storage.segment.entry_file import WouldWaitError
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from ottla.common.runtime.file_errors import is_medium_error
+from ottla.common.runtime.files import BLOCK_BYTES, File
+from ottla.common.runtime.unreadable import read_until_bad_sector
 from ottla.model.errors import StorageError
-from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import BLOCK_BYTES, File
-from ottla.runtime.unreadable import read_until_bad_sector
 from ottla.storage.format import parse_name
 
 

@@ -25,10 +25,10 @@ from pathlib import Path
 from struct import Struct
 from typing import Final
 
+from ottla.common.runtime.file_errors import is_medium_error
+from ottla.common.runtime.files import BLOCK_BYTES, File, FileSystem
+from ottla.common.runtime.unreadable import erase_bad_blocks, read_until_bad_sector
 from ottla.model.errors import CorruptMessageError
-from ottla.runtime.file_errors import is_medium_error
-from ottla.runtime.files import BLOCK_BYTES, File, FileSystem
-from ottla.runtime.unreadable import erase_bad_blocks, read_until_bad_sector
 from ottla.storage.segment.damage import read_after_error, truncate
 
 TAIL_ENTRIES: Final = 512

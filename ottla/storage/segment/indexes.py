@@ -13,10 +13,16 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from ottla.common.record.batch import (
+    HEADER_BYTES,
+    BatchHeader,
+    RecordBatch,
+    crc_matches,
+    read_header,
+)
+from ottla.common.runtime.files import File, FileSystem
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import HEADER_BYTES, BatchHeader, RecordBatch, crc_matches, read_header
-from ottla.runtime.files import File, FileSystem
 from ottla.storage.format import OFFSET_ENTRY, TIME_ENTRY
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.damage import UnreadableError

@@ -11,9 +11,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from ottla.common.record.batch import HEADER_BYTES
+from ottla.common.runtime.files import File
 from ottla.model.limits import MIB
-from ottla.record.batch import HEADER_BYTES
-from ottla.runtime.files import File
 from ottla.storage.segment.batch_scan import BatchScan, read_bytes
 
 DAMAGE_SEARCH_BYTES_MAX: Final = 64 * MIB

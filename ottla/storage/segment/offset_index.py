@@ -18,7 +18,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
-from ottla.runtime.files import FileSystem
+from ottla.common.runtime.files import FileSystem
 from ottla.storage.format import OFFSET_ENTRY, OFFSET_INDEX_SUFFIX, segment_file
 from ottla.storage.segment.entry_file import EntryFile
 

@@ -25,10 +25,10 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.batch import HEADER_BYTES, BatchHeader, read_header
+from ottla.common.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.limits import KIB
-from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
-from ottla.record.rewriting import gap, has_removal_mark, is_gap
 from ottla.storage.segment.batch_scan import read_bytes, walk_headers
 from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.entry_file import WouldWaitError

@@ -24,10 +24,10 @@ from weakref import ref
 
 from msgspec import Struct
 
+from ottla.common.record.batch import HEADER_BYTES, BatchHeader, read_header
+from ottla.common.runtime.files import FileSystem
 from ottla.model.errors import CorruptMessageError, StorageError
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header
-from ottla.runtime.files import FileSystem
 from ottla.storage.format import LOG_SUFFIX, POSITION_MAX, RELATIVE_OFFSET_MAX, segment_file
 from ottla.storage.locks import Lock
 from ottla.storage.log_config import LogConfig

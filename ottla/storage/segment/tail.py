@@ -21,10 +21,10 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.batch import STAMPED, SoundBatches
+from ottla.common.runtime.files import BLOCK_BYTES, Buffer, File
+from ottla.common.runtime.unreadable import erase_bad_blocks
 from ottla.model.ids import Offset
-from ottla.record.batch import STAMPED, SoundBatches
-from ottla.runtime.files import BLOCK_BYTES, Buffer, File
-from ottla.runtime.unreadable import erase_bad_blocks
 from ottla.storage.segment.verified_runs import RUN_BATCHES_MAX, RUN_BATCHES_MIN, VerifiedRuns
 
 
@@ -45,7 +45,7 @@ _POSITION: Final = attrgetter("position")
 
 
 class SegmentFile:
-    """A :class:`~ottla.runtime.files.File`; see the module."""
+    """A :class:`~ottla.common.runtime.files.File`; see the module."""
 
     __slots__ = ("_file", "_written", "has_empty_batches", "tail", "verified")
 

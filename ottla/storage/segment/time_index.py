@@ -17,8 +17,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from ottla.common.runtime.files import FileSystem
 from ottla.model.ids import NO_TIMESTAMP_MS
-from ottla.runtime.files import FileSystem
 from ottla.storage.format import TIME_ENTRY, TIME_INDEX_SUFFIX, segment_file
 from ottla.storage.segment.damage import UnreadableError
 from ottla.storage.segment.entry_file import EntryFile

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import BatchHeader, RecordBatch, TimestampType, crc_matches
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import CorruptMessageError
-from ottla.record.batch import BatchHeader, RecordBatch, TimestampType, crc_matches
-from ottla.record.records import iterate_records
 from ottla.storage.segment.batch_scan import read_bytes
 from ottla.storage.segment.indexes import NO_LARGEST
 from ottla.storage.segment.reader import SegmentReader, trusting_index_first

@@ -18,9 +18,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import FileSystem
-from ottla.runtime.unreadable import UnreadableFileError, read_whole_file
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.storage.format import (
     TRANSACTION_CHECKSUM,
     TRANSACTION_CHECKSUMS_SUFFIX,

@@ -26,10 +26,10 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.batch import SoundBatches, sound_prefix
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import Buffer
 from ottla.model.limits import KIB
-from ottla.record.batch import SoundBatches, sound_prefix
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 
 RUN_BATCHES_MIN: Final = 16
 """Fewer batches are verified as quickly as their run is noted and found."""

@@ -17,9 +17,9 @@ import msgspec
 
 from compat.installation import ROOT
 from compat.verdict import NotAvailableError, SetupFailedError, status_of
-from ottla.simulation.checks.linearizability import check_linearizable
-from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
-from ottla.simulation.world import Violation
+from simulation.checks.linearizability import check_linearizable
+from simulation.faults.planted.in_keys import FAULTY_LEADERS
+from simulation.world import Violation
 from tests.chaos import porcupine
 from tests.chaos.keys.recording import lacking, record
 

@@ -16,8 +16,8 @@ from ottla.broker.lifecycle import Broker
 from ottla.cli.server import run_broker
 from ottla.cluster.serving.keys.leader import LocalKeys
 from ottla.model.replacing import replace
-from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
-from ottla.simulation.machines.key_indexes import small_limits
+from simulation.faults.planted.in_keys import FAULTY_LEADERS
+from simulation.machines.key_indexes import small_limits
 
 
 def launcher(seed, fault):

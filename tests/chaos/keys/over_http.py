@@ -12,8 +12,8 @@ from typing import NamedTuple
 from urllib.parse import urlencode
 
 from ottla.client import ABSENT, Appended
+from ottla.common.record.records import Record
 from ottla.model.errors import BrokerNotAvailableError, ConflictError, OutcomeUnknownError
-from ottla.record.records import Record
 
 SOCKET_TIMEOUT_S = 15
 """Longer than a pause, so that a broker wakes up to requests that are still awaited."""

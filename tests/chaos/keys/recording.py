@@ -11,15 +11,15 @@ from random import Random
 
 from ottla.client import Admin, Consumer, Keys, NewTopic, Producer, TopicPartition
 from ottla.model.errors import OttlaError
-from ottla.simulation.checks.key_history import Change, Outcome
-from ottla.simulation.workloads.clients.key_users import (
+from ottla.testing.broker_process import spawn
+from simulation.checks.key_history import Change, Outcome
+from simulation.workloads.clients.key_users import (
     EVIDENCE,
     KeyUser,
     Recorder,
     entry_of,
     record_of,
 )
-from ottla.testing.broker_process import spawn
 from tests.chaos.cluster import HEALED_TIMEOUT_S, leader_of, wait_healed
 from tests.chaos.keys.broker import launcher
 from tests.chaos.keys.over_http import HttpKeys

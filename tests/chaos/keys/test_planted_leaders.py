@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.simulation.faults.planted.in_keys import FAULTY_LEADERS
+from simulation.faults.planted.in_keys import FAULTY_LEADERS
 from tests.chaos.keys.recording import record
 from tests.chaos.porcupine import Verdict, judge, skip_without_porcupine
 

@@ -1,6 +1,6 @@
 // Judges histories of partitions with a key index by Porcupine.
 //
-// Standard input has one JSON object per history, as in ottla/simulation/checks/key_history.py. For each,
+// Standard input has one JSON object per history, as in simulation/checks/key_history.py. For each,
 // one line is printed: Ok, Illegal, or Unknown if the search timed out.
 //
 // The model's state is the length of a prefix of the final log. A write must append the records

@@ -17,10 +17,10 @@ from ottla.cli.deployment.layout import Installation
 from ottla.cli.deployment.lineage import Witnessed, check_may_install, to_record
 from ottla.cli.deployment.membership import changes_for
 from ottla.cli.failure import CommandError
+from ottla.common.security.expiry import DAY_MS
 from ottla.controller.requests import RecordServerPlan, UnregisterBroker
 from ottla.model.errors import PolicyViolationError
 from ottla.model.replacing import replace
-from ottla.security.expiry import DAY_MS
 from tests.controller.metadata import Metadata
 
 NAMES = "abcdef"

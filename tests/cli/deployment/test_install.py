@@ -16,8 +16,8 @@ from ottla.cli.deployment.running import run_server
 from ottla.cli.deployment.unit import unit_text
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
-from ottla.runtime.posix import PosixFileSystem
-from ottla.security.expiry import DAY_MS
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.security.expiry import DAY_MS
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import read_voters
 from tests.cli.deployment.servers import LocalServer, join_file_of, loopback_names

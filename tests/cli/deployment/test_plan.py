@@ -7,8 +7,8 @@ import pytest
 
 from ottla.cli.deployment import plan as plans
 from ottla.cli.failure import CommandError
-from ottla.security.certificates import checked_credential, expiry_ms
-from ottla.security.chains import hosts_in
+from ottla.common.security.certificates import checked_credential, expiry_ms
+from ottla.common.security.chains import hosts_in
 
 NOW_MS = 1_800_000_000_000
 NAMES = [f"{letter}.example" for letter in "abcdefg"]

@@ -6,7 +6,7 @@ from ottla.cli.deployment.layout import HTTP_PORT
 from ottla.cli.deployment.waiting import server_problem
 from ottla.cli.main import run
 from ottla.cli.server.probes import why_unhealthy
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from tests.cli.deployment.servers import local_servers
 from tests.polling import wait_until
 

@@ -16,8 +16,8 @@ from ottla.cli.deployment.trial import (
 )
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
+from ottla.common.security.expiry import DAY_MS
 from ottla.model.replacing import replace
-from ottla.security.expiry import DAY_MS
 from tests.cli.deployment.servers import LocalServer, join_file_of, loopback_names
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.spare_space import kept_bytes
-from ottla.runtime.memory import memory_budget, memory_limit_bytes, share_memory
+from ottla.common.runtime.memory import memory_budget, memory_limit_bytes, share_memory
 
 
 @pytest.mark.parametrize("brokers", [1, 2, 6])

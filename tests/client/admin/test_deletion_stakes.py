@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.client.admin.stakes.deletions import scheduled_text
+from ottla.tools.stakes.deletions import scheduled_text
 
 
 @pytest.mark.parametrize(

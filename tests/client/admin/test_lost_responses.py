@@ -4,7 +4,7 @@ import grpc
 import pytest
 
 from ottla.client import Admin, NewTopic
-from ottla.grpc_common.errors import abort
+from ottla.common.grpc.errors import abort
 from ottla.model.acls import AclFilter
 from ottla.model.errors import (
     InvalidPartitionsError,

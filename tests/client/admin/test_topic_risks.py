@@ -2,8 +2,8 @@
 
 import pytest
 
-from ottla.client.admin.stakes.topic_risks import risks_of
-from ottla.config.effective_settings import Settings
+from ottla.common.config.effective_settings import Settings
+from ottla.tools.stakes.topic_risks import risks_of
 
 COMPACT = {"cleanup.policy": "compact"}
 DISCARD = {"remote.log.delete.on.disable": "true"}

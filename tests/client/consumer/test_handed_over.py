@@ -6,8 +6,8 @@ import asyncio
 
 from ottla.client.consumer.delivered import DeliveredRecords, DeliveredToThread
 from ottla.client.consumer.record import ConsumerRecord
+from ottla.common.record.batch import TimestampType
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import TimestampType
 from tests.polling import until
 
 P0, P1 = TopicPartition("web", 0), TopicPartition("web", 1)

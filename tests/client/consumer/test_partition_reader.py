@@ -7,10 +7,7 @@ import pytest
 from ottla.client.consumer.partition_reader import PartitionReader
 from ottla.client.errors import DeserializationError
 from ottla.client.settings import ConsumerSettings
-from ottla.model.errors import CorruptMessageError, InvalidRecordError, RefusedError
-from ottla.model.ids import TopicPartition
-from ottla.model.replacing import replace
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     CONTROL_BIT,
     HEADER_BYTES,
     LOG_APPEND_TIME_BIT,
@@ -18,7 +15,10 @@ from ottla.record.batch import (
     TimestampType,
     with_header,
 )
-from ottla.record.compression import Codec
+from ottla.common.record.compression import Codec
+from ottla.model.errors import CorruptMessageError, InvalidRecordError, RefusedError
+from ottla.model.ids import TopicPartition
+from ottla.model.replacing import replace
 from tests.batches import batch as raw_batch
 
 WEB_0 = TopicPartition("web", 0)

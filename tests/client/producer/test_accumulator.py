@@ -12,9 +12,9 @@ from ottla.client.producer.accumulator import Accumulator, TopicQueues
 from ottla.client.producer.delivery import Appended, RecordHandle
 from ottla.client.producer.ledger import Ledger
 from ottla.client.settings import ProducerSettings
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import MessageTooLargeError, UnknownTopicOrPartitionError
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 
 
 class Desk:

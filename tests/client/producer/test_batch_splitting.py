@@ -12,9 +12,9 @@ import pytest
 from ottla.client.errors import ClientClosedError, RecordsFailedError
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, SplitOutcome
 from ottla.client.producer.producer import Producer
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import MessageTooLargeError, OttlaError, OutOfOrderSequenceError
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 from tests.client.fake_broker import FakeCluster
 from tests.client.fake_log import FakePartition
 from tests.client.producer.test_partition_queue import LATE, LOST, Desk, World

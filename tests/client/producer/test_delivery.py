@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, wait_for_outcome
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.ids import TopicPartition
-from ottla.record.builder import BatchBuilder
 
 
 async def test_settled_batch_is_not_waited_for() -> None:

@@ -12,6 +12,8 @@ from ottla.client.cluster_metadata import PartitionLeader
 from ottla.client.errors import ClientClosedError, DeliveryTimeoutError
 from ottla.client.producer.delivery import Appended, Outcome, ProducerBatch
 from ottla.client.producer.partition_queue import PRODUCER_EPOCH_MAX, PartitionQueue
+from ottla.common.record.batch import read_header
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import (
     InvalidTimestampError,
     NotLeaderOrFollowerError,
@@ -22,8 +24,6 @@ from ottla.model.errors import (
     TopicFullError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import read_header
-from ottla.record.builder import BatchBuilder
 from tests.client.fake_log import FakePartition
 from tests.seeds import seeds
 

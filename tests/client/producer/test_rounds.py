@@ -95,7 +95,7 @@ async def test_many_waiting_tasks_cost_few_requests_and_calls_per_record(trio):
     trio.create("web", 12)
     async with Producer(trio.bootstrap) as producer:
         await send_to_each(producer, 12)
-        with CallCount("ottla/client/", "ottla/record/builder.py") as calls:
+        with CallCount("ottla/client/", "ottla/common/record/builder.py") as calls:
             await send_in_tasks(producer, tasks=64, records=10)
 
     assert trio.calls["ProduceRequest"] / 640 < 0.25
@@ -116,7 +116,7 @@ async def test_lone_record_costs_one_request_and_few_calls(cluster):
         await send_to_each(producer, 1)
         costs = []
         for _ in range(20):
-            with CallCount("ottla/client/", "ottla/record/builder.py") as calls:
+            with CallCount("ottla/client/", "ottla/common/record/builder.py") as calls:
                 await send_in_tasks(producer, tasks=1, records=1)
             costs.append(calls.total)
 

@@ -4,7 +4,7 @@ import math
 from types import SimpleNamespace
 
 from ottla.client.producer.shared_round import ROUND_TRIPS_MAX, SharedRound
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 
 class Stream:

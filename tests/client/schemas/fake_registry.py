@@ -5,8 +5,8 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote, urlsplit
 
+from ottla.common.schemas.codec.framing import prefix_of
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER, is_misdirected, misdirection
-from ottla.schemas.codec.framing import prefix_of
 
 USER = {
     "type": "record",

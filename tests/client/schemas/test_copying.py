@@ -11,8 +11,8 @@ from ottla.client.schemas.copying import RegistryCopy
 from ottla.client.schemas.errors import SchemaRegistryError, SchemaRegistryUnavailableError
 from ottla.client.schemas.listing import SINGLE_REQUESTS_MAX, latest_versions
 from ottla.client.schemas.registry import SchemaRegistry
+from ottla.common.schemas.model import Reference, Schema, SchemaType
 from ottla.model.registry import Code
-from ottla.schemas.model import Reference, Schema, SchemaType
 from tests.client.schemas.fake_registry import FakeRegistry
 from tests.registry.served import served
 from tests.schemas.examples import OPTIONAL, record

@@ -7,14 +7,14 @@ import pytest
 
 from ottla.client import SchemaRegistry
 from ottla.client.schemas.decoder import MISSES_MAX, RETRY_MS, RecordDecoder
-from ottla.console.worker import DECODED_BYTES_MAX
-from ottla.record import varint
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.filters import RecordFilter
-from ottla.record.records import Record, record_bytes
-from ottla.schemas.codec.conversion import TURN_BYTES, JsonConverter
-from ottla.schemas.codec.framing import prefix_of
+from ottla.common.record import varint
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.filters import RecordFilter
+from ottla.common.record.records import Record, record_bytes
+from ottla.common.schemas.codec.conversion import TURN_BYTES, JsonConverter
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.tools.console.worker import DECODED_BYTES_MAX
 from tests.client.schemas.fake_registry import ANN, USER
 
 

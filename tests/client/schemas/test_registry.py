@@ -19,8 +19,8 @@ from ottla.client import (
 )
 from ottla.client.schemas.errors import UnknownRouteError
 from ottla.client.schemas.transport import RESPONSE_BYTES_MAX
+from ottla.common.security.tls import server_context
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
-from ottla.security.tls import server_context
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
 from tests.security.test_tls import Authority
 

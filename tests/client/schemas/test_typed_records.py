@@ -27,11 +27,11 @@ from ottla.client import (
     blocking,
 )
 from ottla.client.schemas.deriving import avro_schema, json_schema
+from ottla.common.schemas import checks
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import CompatibilityLevel, ResolvedSchema, SchemaVersion
 from ottla.model.errors import InvalidConfigError
-from ottla.schemas import checks
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import CompatibilityLevel, ResolvedSchema, SchemaVersion
 from ottla.v1 import cluster_pb2
 from ottla.v1.share_groups_pb2 import Acknowledgement
 from tests.client.schemas.fake_registry import ANN, USER

@@ -13,8 +13,8 @@ from h2.exceptions import StreamClosedError
 from h2.settings import SettingCodes, Settings
 from hyperframe.frame import GoAwayFrame
 
-from ottla.grpc_api.server import _OPTIONS
-from ottla.grpc_common.windows import fixed_window
+from ottla.broker.grpc.server import _OPTIONS
+from ottla.common.grpc.windows import fixed_window
 from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.model.memory_budget import GRPC_STREAM_WINDOW_BYTES_MAX
 from tests.client.transports.links import Listener

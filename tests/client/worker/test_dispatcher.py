@@ -9,9 +9,9 @@ from ottla.client.worker.delivery import RETURNED, Delivery
 from ottla.client.worker.dispatcher import Dispatcher
 from ottla.client.worker.handler import Handler
 from ottla.client.worker.prefetch import WAIT_MAX_MS, WINDOW_MS
+from ottla.common.record.batch import TimestampType
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import TimestampType
-from ottla.simulation.loop import run_in_virtual_time
+from simulation.loop import run_in_virtual_time
 
 QUICK_JOBS = 100
 """They run first, so that the worker prefetches."""

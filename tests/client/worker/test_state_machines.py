@@ -7,9 +7,9 @@ from ottla.client.worker.credit import divide
 from ottla.client.worker.delivery import ACCEPTED, Origin, released
 from ottla.client.worker.locks import Locks
 from ottla.client.worker.prefetch import JOBS_MAX, Prefetch
+from ottla.common.record.batch import RecordBatch, restamped
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch, restamped
-from ottla.record.builder import BatchBuilder
 from ottla.v1.share_groups_pb2 import (
     Acknowledgement,
     AcquiredRange,

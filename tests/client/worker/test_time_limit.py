@@ -12,7 +12,7 @@ from ottla.client.worker.delivery import ACCEPTED, rejected
 from ottla.client.worker.handler import Handler
 from ottla.client.worker.time_limit import ABANDONED_JOBS_MAX, untimed
 from ottla.model.errors import InvalidConfigError
-from ottla.simulation.loop import run_in_virtual_time
+from simulation.loop import run_in_virtual_time
 from tests.client.worker.test_handler import delivery, handler
 
 TIMED_OUT = "TimeoutError: the job ran longer than 200 ms (time_limit_ms)"

@@ -1,6 +1,6 @@
 """An outbox fills each message up to its size limit, and gives nothing after its end."""
 
-from ottla.runtime.outbox import Outbox
+from ottla.common.runtime.outbox import Outbox
 
 
 def outbox_with(*sizes_bytes):

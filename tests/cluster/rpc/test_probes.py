@@ -8,7 +8,7 @@ import pytest
 
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.probes import LinkProbes, ProbesServicer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.testing.ports import HeldPort
 from ottla.v1.probes_pb2 import ProbeLinkRequest
 from ottla.v1.probes_pb2_grpc import ProbesStub

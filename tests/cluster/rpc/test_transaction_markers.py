@@ -12,7 +12,7 @@ from ottla.cluster.api.transactions import Leadership, Outcome, TransactionMarke
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.transaction_markers import BrokerTransactionCoordinators, RemoteMarkers
 from ottla.cluster.rpc.transaction_markers_servicer import TransactionMarkersServicer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import (
     BrokerNotAvailableError,
     NotCoordinatorError,

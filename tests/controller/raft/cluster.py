@@ -19,7 +19,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.controller.raft.snapshots import run_at_once
 from ottla.controller.raft.voters import Voter, VoterChange
 from ottla.model.ids import BrokerId, MetadataOffset
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.controller.raft.network import Network, VirtualClock
 
 DIRECTORY = Path("/metadata")

@@ -17,8 +17,8 @@ from typing import Any, Protocol
 from ottla.controller.raft.consensus import Outcome, Role
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.simulation.faults.wrong_files import Files, restore, save
-from ottla.simulation.machines.disk import SimulatedCrash
+from simulation.faults.wrong_files import Files, restore, save
+from simulation.machines.disk import SimulatedCrash
 from tests.controller.raft.cluster import (
     DIRECTORY,
     SMALL_BATCHES,

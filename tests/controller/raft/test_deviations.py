@@ -35,7 +35,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.replacing import replace
-from ottla.simulation.machines.disk import SimulatedCrash
+from simulation.machines.disk import SimulatedCrash
 from tests.controller.raft.cluster import DIRECTORY, SMALL_BATCHES, Cluster, Machine
 
 JOURNAL = DIRECTORY / JOURNAL_FILE

@@ -20,7 +20,7 @@ from ottla.controller.raft.messages import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Answer, Cluster, Machine
 from tests.controller.raft.network import NoPeers, VirtualClock
 

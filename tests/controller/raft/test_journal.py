@@ -28,7 +28,7 @@ from ottla.controller.raft.messages import Entry
 from ottla.controller.raft.snapshots import SnapshotId
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 
 PATH = Path("/metadata/journal")
 

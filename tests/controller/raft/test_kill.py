@@ -10,11 +10,11 @@ from random import Random
 
 import pytest
 
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.settings import RaftSettings
 from ottla.model.ids import BrokerId
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.system_clock import SystemClock
 from tests.controller.raft.cluster import Machine
 from tests.controller.raft.network import NoPeers
 from tests.repository import ROOT

@@ -17,7 +17,7 @@ from ottla.controller.raft.snapshots import Snapshot, SnapshotId, SnapshotStore,
 from ottla.model.errors import StorageError
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.simulation.machines.disk import SimulatedCrash, SimulatedDisk
+from simulation.machines.disk import SimulatedCrash, SimulatedDisk
 from tests.controller.raft.cluster import SMALL_BATCHES, Cluster
 
 DIRECTORY = Path("/metadata/snapshots")

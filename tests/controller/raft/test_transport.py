@@ -18,7 +18,7 @@ from ottla.controller.raft.messages import (
 )
 from ottla.controller.raft.transport import RAFT_OUTBOX_MESSAGES_MAX, Links, OutgoingMessages
 from ottla.model.ids import BrokerId
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.controller.raft.cluster import Cluster
 
 PEER = BrokerId(2)

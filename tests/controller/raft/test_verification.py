@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from ottla.common.runtime.read_only import ReadOnlyFileSystem
 from ottla.controller.raft.journal import Journal
 from ottla.controller.raft.messages import Entry
 from ottla.controller.raft.snapshots import Snapshot, SnapshotId
 from ottla.controller.raft.verification import read_journal, verify_metadata
-from ottla.runtime.read_only import ReadOnlyFileSystem
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 
 METADATA = Path("/data/metadata")
 JOURNAL = METADATA / "journal"

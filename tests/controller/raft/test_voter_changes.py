@@ -9,7 +9,7 @@ from ottla.controller.raft.messages import VotersCommitted
 from ottla.controller.raft.snapshots import FILE_HEADER, Snapshot, SnapshotId
 from ottla.controller.raft.voters import VOTERS_MAX, Voter, VoterChange, VoterSet
 from ottla.model.errors import StorageError
-from ottla.simulation.machines.disk import SimulatedCrash
+from simulation.machines.disk import SimulatedCrash
 from tests.controller.raft.cluster import DIRECTORY, Answer, Cluster
 
 

@@ -4,10 +4,10 @@ from uuid import UUID
 
 import pytest
 
+from ottla.common.record import schedule_headers
 from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.requests import to_store
 from ottla.model.errors import PolicyViolationError
-from ottla.record import schedule_headers
 
 
 def test_record_for_a_copy_is_not_stored():

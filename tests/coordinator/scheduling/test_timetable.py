@@ -6,6 +6,10 @@ from uuid import UUID
 
 import msgspec
 
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.record.records import iterate_records
+from ottla.common.record.scheduled_records import Payload, payload_of, stored_key, stored_value
 from ottla.coordinator.scheduling.entries import DueQueue, EntryIndex, make_entry
 from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.timetable import (
@@ -16,10 +20,6 @@ from ottla.coordinator.scheduling.timetable import (
 )
 from ottla.model.errors import MessageTooLargeError, RequestTimedOutError, TopicFullError
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
-from ottla.record.key_hash import partition_for_key
-from ottla.record.records import iterate_records
-from ottla.record.scheduled_records import Payload, payload_of, stored_key, stored_value
 
 TOPIC_ID = UUID(int=1)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.transactions.requests import (
     AddPartitions,

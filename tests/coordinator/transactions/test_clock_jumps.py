@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 from ottla.coordinator.stored_time import ClockReading
 from ottla.coordinator.transactions.shard import UNCONFIRMED_RETRY_MS, TransactionShard
 from ottla.model.errors import TransactionalIdNotFoundError

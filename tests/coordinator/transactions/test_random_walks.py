@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 from ottla.coordinator.transactions.requests import PreparedTransaction
 from ottla.model.errors import (
     ConcurrentTransactionsError,

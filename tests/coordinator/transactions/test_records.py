@@ -6,12 +6,12 @@ import struct
 
 import pytest
 
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.transaction_records import read_transaction_key
 from ottla.coordinator.transactions.metadata import TransactionMetadata
 from ottla.coordinator.transactions.records import read_transaction, transaction_record
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
-from ottla.wire.malformed import MalformedError
-from ottla.wire.transaction_records import read_transaction_key
 
 COMMITTING = TransactionMetadata(
     producer=ProducerIdentity(ProducerId(7), ProducerEpoch(3)),

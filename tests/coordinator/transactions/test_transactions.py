@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 from ottla.coordinator.effects import Token
 from ottla.coordinator.transactions.decisions import TRANSACTION_PARTITIONS_MAX
 from ottla.coordinator.transactions.metadata import TransactionMetadata

@@ -6,6 +6,8 @@ from collections.abc import Awaitable
 from concurrent.futures import Executor
 from typing import cast
 
+from ottla.broker.kafka.apis import admin_apis, metadata_apis
+from ottla.broker.kafka.handling import Connection, RequestContext, ServedApi
 from ottla.cluster.api.admin import DescribedQuorum, MetadataPosition
 from ottla.cluster.api.services import Services
 from ottla.cluster.serving.access.service import BrokerAccessService
@@ -13,25 +15,23 @@ from ottla.cluster.serving.services.administration import BrokerAdministrationSe
 from ottla.cluster.serving.services.cluster import BrokerClusterService
 from ottla.cluster.serving.services.configs import BrokerConfigsService
 from ottla.cluster.serving.services.topics import BrokerTopicsService
-from ottla.config.addresses import Address
-from ottla.config.broker_config import broker_config
-from ottla.kafka.apis import admin_apis, metadata_apis
-from ottla.kafka.handling import Connection, RequestContext, ServedApi
-from ottla.model.administration import QuorumNode
-from ottla.model.ids import BrokerId, MetadataOffset
-from ottla.model.image import BrokerImage, BrokerListener, ClusterImage
-from ottla.wire.codec import read_request, read_response, write_message
-from ottla.wire.messages.create_topics import (
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.wire.codec import read_request, read_response, write_message
+from ottla.common.wire.messages.create_topics import (
     CreatableTopic,
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from ottla.wire.messages.metadata import (
+from ottla.common.wire.messages.metadata import (
     MetadataRequest,
     MetadataRequestTopic,
     MetadataResponse,
 )
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
+from ottla.model.administration import QuorumNode
+from ottla.model.ids import BrokerId, MetadataOffset
+from ottla.model.image import BrokerImage, BrokerListener, ClusterImage
 from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.quorum.controller.control_plane import ME, ControlPlane, Hosted
 from tests.grpc_api.fakes import ListedLogs, NoGroups

@@ -6,59 +6,59 @@ from typing import Any
 
 import pytest
 
-from ottla.controller.requests import Reassign, Reassignment
-from ottla.model.administration import HostedPartition, LogDirectory
-from ottla.model.errors import StorageError
-from ottla.model.ids import BrokerId, Offset, TopicPartition
-from ottla.model.metadata_levels import LATEST_LEVEL
-from ottla.wire.messages.alter_partition_reassignments import (
+from ottla.common.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
     ReassignablePartition,
     ReassignableTopic,
 )
-from ottla.wire.messages.alter_replica_log_dirs import (
+from ottla.common.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopic,
 )
-from ottla.wire.messages.create_topics import CreatableReplicaAssignment, CreatableTopic
-from ottla.wire.messages.describe_log_dirs import (
+from ottla.common.wire.messages.create_topics import CreatableReplicaAssignment, CreatableTopic
+from ottla.common.wire.messages.describe_log_dirs import (
     DescribableLogDirTopic,
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
 )
-from ottla.wire.messages.describe_quorum import (
+from ottla.common.wire.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
     RequestPartitionData,
     RequestTopicData,
 )
-from ottla.wire.messages.describe_user_scram_credentials import (
+from ottla.common.wire.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsRequest,
     DescribeUserScramCredentialsResponse,
     UserName,
 )
-from ottla.wire.messages.elect_leaders import (
+from ottla.common.wire.messages.elect_leaders import (
     ElectLeadersRequest,
     ElectLeadersResponse,
     TopicPartitions,
 )
-from ottla.wire.messages.list_partition_reassignments import (
+from ottla.common.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse,
     ListPartitionReassignmentsTopics,
 )
-from ottla.wire.messages.unregister_broker import (
+from ottla.common.wire.messages.unregister_broker import (
     UnregisterBrokerRequest,
     UnregisterBrokerResponse,
 )
-from ottla.wire.messages.update_features import (
+from ottla.common.wire.messages.update_features import (
     FeatureUpdateKey,
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from ottla.controller.requests import Reassign, Reassignment
+from ottla.model.administration import HostedPartition, LogDirectory
+from ottla.model.errors import StorageError
+from ottla.model.ids import BrokerId, Offset, TopicPartition
+from ottla.model.metadata_levels import LATEST_LEVEL
 from tests.cluster.quorum.controller.control_plane import TIMEOUT_MS
 from tests.kafka.admin.server import AdminServer
 

@@ -4,28 +4,28 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.broker.kafka.admin.describe_configs import DESCRIBED_RESOURCES_MAX
 from ottla.client.settings import parse_addresses
-from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
-from ottla.kafka.admin.describe_configs import DESCRIBED_RESOURCES_MAX
-from ottla.model.derived_topics import GRPC_SERVERS
-from ottla.wire.messages import alter_configs, incremental_alter_configs
-from ottla.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
-from ottla.wire.messages.describe_configs import (
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from ottla.common.wire.messages import alter_configs, incremental_alter_configs
+from ottla.common.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
+from ottla.common.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
     DescribeConfigsResourceResult,
     DescribeConfigsResponse,
     DescribeConfigsResult,
 )
-from ottla.wire.messages.incremental_alter_configs import (
+from ottla.common.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-from ottla.wire.messages.list_config_resources import (
+from ottla.common.wire.messages.list_config_resources import (
     ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 )
+from ottla.model.derived_topics import GRPC_SERVERS
 from tests.kafka.admin.server import AdminServer
 
 TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32

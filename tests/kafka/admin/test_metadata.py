@@ -8,13 +8,17 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.serving.services.cluster import METADATA_TOPICS_MAX
-from ottla.controller.requests import Reassign, Reassignment, UnfenceBroker
-from ottla.model.ids import BrokerId, TopicPartition
-from ottla.wire.messages.describe_cluster import (
+from ottla.common.wire.messages.describe_cluster import (
     DescribeClusterRequest,
     DescribeClusterResponse,
 )
-from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from ottla.common.wire.messages.metadata import (
+    MetadataRequest,
+    MetadataRequestTopic,
+    MetadataResponse,
+)
+from ottla.controller.requests import Reassign, Reassignment, UnfenceBroker
+from ottla.model.ids import BrokerId, TopicPartition
 from tests.cluster.quorum.controller.control_plane import TIMEOUT_MS, control_plane
 from tests.controller.metadata import CLUSTER_ID, brokers
 from tests.kafka.admin.server import AdminServer, listener

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.wire.messages.alter_client_quotas import (
+from ottla.common.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
     OpData,
     RequestEntityData,
     RequestEntryData,
 )
-from ottla.wire.messages.describe_client_quotas import (
+from ottla.common.wire.messages.describe_client_quotas import (
     ComponentData,
     DescribeClientQuotasRequest,
     DescribeClientQuotasResponse,

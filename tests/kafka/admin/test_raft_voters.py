@@ -5,11 +5,14 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.quorum.raft.driver import Proposed
+from ottla.common.wire.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
+from ottla.common.wire.messages.remove_raft_voter import (
+    RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
+)
 from ottla.controller.raft.consensus import Outcome
 from ottla.controller.requests import SetFeatureLevel
 from ottla.model.metadata_levels import LATEST_LEVEL, METADATA_FEATURE
-from ottla.wire.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
-from ottla.wire.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 
 INVALID_REQUEST, NOT_REGISTERED, OTHER_CLUSTER, DUPLICATE, NOT_FOUND = 42, 102, 104, 126, 127
 OTHER_DIRECTORY = {"voter_directory_id": UUID(int=9)}

@@ -6,32 +6,32 @@ from uuid import UUID
 
 import pytest
 
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
-from ottla.model.ids import BrokerId
-from ottla.wire.messages.create_partitions import (
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from ottla.common.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
     CreatePartitionsResponse,
     CreatePartitionsTopic,
 )
-from ottla.wire.messages.create_topics import (
+from ottla.common.wire.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsResponse,
 )
-from ottla.wire.messages.delete_topics import (
+from ottla.common.wire.messages.delete_topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from ottla.wire.messages.describe_topic_partitions import (
+from ottla.common.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     DescribeTopicPartitionsResponse,
     RequestCursor,
     TopicRequest,
 )
-from ottla.wire.messages.metadata import MetadataRequest, MetadataResponse
+from ottla.common.wire.messages.metadata import MetadataRequest, MetadataResponse
+from ottla.model.ids import BrokerId
 from tests.kafka.admin.server import AdminServer
 
 UNKNOWN, INVALID_TOPIC, EXISTS, INVALID_PARTITIONS = 3, 17, 36, 37

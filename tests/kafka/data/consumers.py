@@ -7,12 +7,12 @@ from itertools import count, groupby
 
 import pytest
 
+from ottla.common.wire.codec import read_message, write_message
+from ottla.common.wire.frames import EncodedResponse
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.storage.log.log import PartitionLog
-from ottla.wire.codec import read_message, write_message
-from ottla.wire.frames import EncodedResponse
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from tests.kafka.data.server import connection, context, disconnect, encoded
 
 _NUMBERS = count(1_000)

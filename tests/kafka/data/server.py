@@ -10,28 +10,23 @@ from collections.abc import Awaitable, Sequence
 from typing import Any
 from uuid import UUID
 
+from ottla.broker.kafka.data.current_leaders import CurrentLeaders
+from ottla.broker.kafka.data.delete_records import DeleteRecordsHandler
+from ottla.broker.kafka.data.describe_producers import DescribeProducersHandler
+from ottla.broker.kafka.data.fetch import FetchHandler
+from ottla.broker.kafka.data.fetch_sessions import FetchSessions
+from ottla.broker.kafka.data.init_producer_id import InitProducerIdHandler
+from ottla.broker.kafka.data.list_offsets import ListOffsetsHandler
+from ottla.broker.kafka.data.offset_for_leader_epoch import OffsetForLeaderEpochHandler
+from ottla.broker.kafka.data.produce import ProduceHandler
+from ottla.broker.kafka.handling import Begun, Connection, RequestContext, Throttled
 from ottla.cluster.serving.services.client_rates import QuotaWindows
 from ottla.cluster.serving.services.producer_ids import BrokerProducerIdsService
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
-from ottla.config.addresses import Address
-from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
-from ottla.kafka.data.current_leaders import CurrentLeaders
-from ottla.kafka.data.delete_records import DeleteRecordsHandler
-from ottla.kafka.data.describe_producers import DescribeProducersHandler
-from ottla.kafka.data.fetch import FetchHandler
-from ottla.kafka.data.fetch_sessions import FetchSessions
-from ottla.kafka.data.init_producer_id import InitProducerIdHandler
-from ottla.kafka.data.list_offsets import ListOffsetsHandler
-from ottla.kafka.data.offset_for_leader_epoch import OffsetForLeaderEpochHandler
-from ottla.kafka.data.produce import ProduceHandler
-from ottla.kafka.handling import Begun, Connection, RequestContext, Throttled
-from ottla.model.errors import NotControllerError
-from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
-from ottla.model.image import BrokerImage, ClusterImage
-from ottla.model.replacing import replace
-from ottla.wire.codec import read_message, read_request, write_message
-from ottla.wire.frames import EncodedResponse
-from ottla.wire.messages.fetch import (
+from ottla.common.config.addresses import Address
+from ottla.common.wire.codec import read_message, read_request, write_message
+from ottla.common.wire.frames import EncodedResponse
+from ottla.common.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
     FetchResponse,
@@ -39,20 +34,25 @@ from ottla.wire.messages.fetch import (
     ForgottenTopic,
     PartitionData,
 )
-from ottla.wire.messages.list_offsets import (
+from ottla.common.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsPartitionResponse,
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from ottla.wire.messages.produce import (
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
+from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock
+from ottla.model.errors import NotControllerError
+from ottla.model.ids import BrokerEpoch, BrokerId, ProducerId
+from ottla.model.image import BrokerImage, ClusterImage
+from ottla.model.replacing import replace
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import ME, OTHER, ManualClock, World, broker

@@ -7,18 +7,18 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.kafka.handling import Throttled
-from ottla.model.ids import Offset, TopicPartition
-from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
-from ottla.model.replacing import replace
-from ottla.record.batch import TRANSACTIONAL_BIT, split_batches, with_header
-from ottla.wire.messages.fetch import (
+from ottla.broker.kafka.handling import Throttled
+from ottla.common.record.batch import TRANSACTIONAL_BIT, split_batches, with_header
+from ottla.common.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
     FetchTopic,
     PartitionData,
     ReplicaState,
 )
+from ottla.model.ids import Offset, TopicPartition
+from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, MIB
+from ottla.model.replacing import replace
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import THIRD, Leading
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, until

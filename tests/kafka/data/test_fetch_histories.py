@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS
 from tests.kafka.data.consumers import ListingConsumer, entries

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from ottla.kafka.handling import Throttled
-from ottla.wire.codec import read_message
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages.fetch import FetchRequest
+from ottla.broker.kafka.handling import Throttled
+from ottla.common.wire.codec import read_message
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.messages.fetch import FetchRequest
 from tests.batches import batch
 from tests.cluster.serving.services.test_follower_reads import THERE
 from tests.cluster.world import OTHER

@@ -6,19 +6,24 @@ import asyncio
 
 import pytest
 
+from ottla.broker.kafka.handling import Throttled
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.records import AuthorizedFetchService
-from ottla.kafka.handling import Throttled
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.response_memory import ResponseMemory
+from ottla.common.wire.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchTopic,
+    ForgottenTopic,
+)
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from ottla.replication.follower import LeaderDiverged
-from ottla.runtime.response_memory import ResponseMemory
 from ottla.storage.format import segment_file
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ForgottenTopic
 from tests.batches import batch
 from tests.cluster.serving.services.test_follower_reads import THERE, Reading
 from tests.cluster.world import (

@@ -7,14 +7,15 @@ from collections.abc import Mapping
 
 import pytest
 
-from ottla.cluster.api.services import FetchFailed, PartitionFetched
-from ottla.kafka.data.fetch_partitions import ReadOptions, Translation
-from ottla.kafka.data.fetch_sessions import (
+from ottla.broker.kafka.data.fetch_partitions import ReadOptions, Translation
+from ottla.broker.kafka.data.fetch_sessions import (
     FETCH_SESSION_EVICTED_AFTER_MS,
     TOPIC_WEIGHT,
     FetchSessions,
     SessionRequest,
 )
+from ottla.cluster.api.services import FetchFailed, PartitionFetched
+from ottla.common.wire.messages.fetch import FetchPartition
 from ottla.model.errors import (
     FetchSessionIdNotFoundError,
     FetchSessionTopicIdError,
@@ -25,7 +26,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
 from ottla.storage.log.leader_epochs import EpochEnd
-from ottla.wire.messages.fetch import FetchPartition
 from tests.batches import batch
 from tests.kafka.data.server import DataServer
 

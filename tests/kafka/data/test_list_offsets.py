@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.model.ids import Offset, TopicPartition
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.wire.messages.list_offsets import (
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
+from ottla.model.ids import Offset, TopicPartition
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS
 from tests.kafka.data.server import DataServer, context

@@ -1,6 +1,6 @@
 """When a broker has left, an idempotent producer gets one error, and so refreshes its metadata."""
 
-from ottla.kafka.data.lost_brokers import CHECK_INTERVAL_MS
+from ottla.broker.kafka.data.lost_brokers import CHECK_INTERVAL_MS
 from ottla.model.errors import LeaderNotAvailableError
 from ottla.model.replacing import replace
 from tests.batches import batch

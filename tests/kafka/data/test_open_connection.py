@@ -5,12 +5,16 @@ import asyncio
 import pytest
 
 from ottla.client import Admin, NewTopic
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicIdError
 from ottla.model.image import QuotaEntity
 from ottla.testing.broker_process import free_port
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.batches import batch
 from tests.grpc_api.running_broker import RunningBroker
 from tests.kafka.network.servers import Client

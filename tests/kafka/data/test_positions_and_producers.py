@@ -6,19 +6,22 @@ import asyncio
 
 import pytest
 
-from ottla.wire.messages.delete_records import (
+from ottla.common.wire.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsPartitionResult,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
-from ottla.wire.messages.describe_producers import (
+from ottla.common.wire.messages.describe_producers import (
     DescribeProducersRequest,
     PartitionResponse,
     TopicRequest,
 )
-from ottla.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from ottla.wire.messages.offset_for_leader_epoch import (
+from ottla.common.wire.messages.init_producer_id import (
+    InitProducerIdRequest,
+    InitProducerIdResponse,
+)
+from ottla.common.wire.messages.offset_for_leader_epoch import (
     EpochEndOffset,
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,

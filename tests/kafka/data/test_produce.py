@@ -7,20 +7,20 @@ from typing import Any
 
 import pytest
 
-from ottla.kafka.handling import Begun, DisconnectError
-from ottla.model.ids import TopicPartition
-from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
-from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, TimestampType, split_batches, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.wire.messages.produce import (
+from ottla.broker.kafka.handling import Begun, DisconnectError
+from ottla.common.record.batch import RecordBatch, TimestampType, split_batches, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
+from ottla.model.ids import TopicPartition
+from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
+from ottla.model.replacing import replace
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, until
 from tests.kafka.data.server import DataServer, context, produce_response

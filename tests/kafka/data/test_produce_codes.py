@@ -2,7 +2,7 @@
 
 import pytest
 
-from ottla.kafka.data.current_leaders import CurrentLeaders
+from ottla.broker.kafka.data.current_leaders import CurrentLeaders
 from ottla.model.errors import (
     InvalidTransactionStateError,
     NotLeaderOrFollowerError,

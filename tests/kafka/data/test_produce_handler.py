@@ -4,8 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.kafka.data.current_leaders import CurrentLeaders
-from ottla.kafka.handling import DisconnectError, Throttled
+from ottla.broker.kafka.data.current_leaders import CurrentLeaders
+from ottla.broker.kafka.handling import DisconnectError, Throttled
+from ottla.common.record.batch import HEADER_BYTES
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -15,8 +16,7 @@ from ottla.model.errors import (
 )
 from ottla.model.image import QuotaEntity
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES
-from ottla.simulation.loop import now_ms
+from simulation.loop import now_ms
 from tests.batches import batch
 from tests.kafka.data.server import address_of, answered, context, produce_response, producing
 from tests.kafka.data.test_quotas import produce_request, set_quota

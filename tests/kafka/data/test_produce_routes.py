@@ -4,8 +4,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from ottla.kafka.data.produce_routes import Routes
-from ottla.kafka.handling import Throttled
+from ottla.broker.kafka.data.produce_routes import Routes
+from ottla.broker.kafka.handling import Throttled
+from ottla.common.wire.codec import write_message
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
+)
+from ottla.common.wire.produce_layout import produce_layout
 from ottla.model.errors import (
     LeaderNotAvailableError,
     MessageTooLargeError,
@@ -14,10 +22,6 @@ from ottla.model.errors import (
     UnknownTopicIdError,
     UnknownTopicOrPartitionError,
 )
-from ottla.wire.codec import write_message
-from ottla.wire.malformed import MalformedError
-from ottla.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from ottla.wire.produce_layout import produce_layout
 from tests.batches import batch
 from tests.kafka.data.server import answered, context
 from tests.kafka.data.test_quotas import set_quota

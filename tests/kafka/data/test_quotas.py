@@ -9,17 +9,17 @@ from typing import Any
 
 import pytest
 
-from ottla.kafka.handling import Begun, Throttled
-from ottla.model.ids import MetadataOffset
-from ottla.model.image import QuotaEntity
-from ottla.model.replacing import replace
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
-from ottla.wire.messages.produce import (
+from ottla.broker.kafka.handling import Begun, Throttled
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
+from ottla.model.ids import MetadataOffset
+from ottla.model.image import QuotaEntity
+from ottla.model.replacing import replace
 from tests.batches import batch
 from tests.kafka.data.server import DataServer, answered, context
 

@@ -9,38 +9,38 @@ from functools import partial
 from typing import Any, cast
 
 from ottla.broker.group_parts import new_member_id
-from ottla.config.addresses import Address
-from ottla.config.group_settings import GroupSettings
-from ottla.coordinator.shard import GroupShard
-from ottla.kafka.apis import group_handlers
-from ottla.kafka.handling import Connection, RequestContext
-from ottla.model.image import BrokerImage
-from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.wire.codec import read_message, read_request, write_message
-from ottla.wire.messages.heartbeat import HeartbeatRequest
-from ottla.wire.messages.join_group import (
+from ottla.broker.kafka.apis import group_handlers
+from ottla.broker.kafka.handling import Connection, RequestContext
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.wire.codec import read_message, read_request, write_message
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest
+from ottla.common.wire.messages.join_group import (
     JoinGroupRequest,
     JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
-from ottla.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
-from ottla.wire.messages.offset_commit import (
+from ottla.common.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from ottla.common.wire.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from ottla.wire.messages.offset_fetch import (
+from ottla.common.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
 )
-from ottla.wire.messages.sync_group import (
+from ottla.common.wire.messages.sync_group import (
     SyncGroupRequest,
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
+from ottla.coordinator.shard import GroupShard
+from ottla.model.image import BrokerImage
+from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER
 from tests.kafka.transactions.scripted import ScriptedTransactions

@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 from uuid import UUID
 
+from ottla.broker.kafka.apis import group_handlers
+from ottla.broker.kafka.handling import Connection, RequestContext
 from ottla.cluster.api.lists import Listed
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.wire.codec import read_message, read_request, write_message
+from ottla.common.wire.schema import Message
 from ottla.coordinator.requests import GroupListing, GroupRequest, ListGroups
-from ottla.kafka.apis import group_handlers
-from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.errors import GroupIdNotFoundError, OttlaError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, TopicImage
-from ottla.wire.codec import read_message, read_request, write_message
-from ottla.wire.schema import Message
 from tests.cluster.world import broker, partition
 from tests.kafka.transactions.scripted import ScriptedTransactions
 

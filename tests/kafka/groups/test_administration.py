@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.broker.kafka.authorized_operations import NOT_REQUESTED, EveryRight, operation_bits
+from ottla.broker.kafka.groups.common import GROUPS_PER_REQUEST_MAX
+from ottla.common.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
+from ottla.common.wire.messages.delete_groups import DeleteGroupsRequest
+from ottla.common.wire.messages.describe_groups import DescribeGroupsRequest
+from ottla.common.wire.messages.list_groups import ListGroupsRequest
 from ottla.coordinator import requests as groups
-from ottla.kafka.authorized_operations import NOT_REQUESTED, EveryRight, operation_bits
-from ottla.kafka.groups.common import GROUPS_PER_REQUEST_MAX
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
@@ -15,10 +19,6 @@ from ottla.model.errors import (
     NotCoordinatorError,
 )
 from ottla.model.ids import TopicId
-from ottla.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
-from ottla.wire.messages.delete_groups import DeleteGroupsRequest
-from ottla.wire.messages.describe_groups import DescribeGroupsRequest
-from ottla.wire.messages.list_groups import ListGroupsRequest
 from tests.kafka.groups.server import UNKNOWN_ID, WEB_ID, GroupServer
 
 CLASSIC = groups.ClassicGroupDescription(

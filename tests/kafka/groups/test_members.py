@@ -6,7 +6,16 @@ from uuid import UUID
 
 import pytest
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.wire.messages.consumer_group_heartbeat import (
+    ConsumerGroupHeartbeatRequest,
+    RequestTopicPartitions,
+)
+from ottla.common.wire.messages.find_coordinator import FindCoordinatorRequest
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest
+from ottla.common.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from ottla.common.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from ottla.common.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from ottla.coordinator import requests as groups
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
@@ -21,15 +30,6 @@ from ottla.model.errors import (
     UnknownMemberIdError,
 )
 from ottla.model.ids import BrokerId
-from ottla.wire.messages.consumer_group_heartbeat import (
-    ConsumerGroupHeartbeatRequest,
-    RequestTopicPartitions,
-)
-from ottla.wire.messages.find_coordinator import FindCoordinatorRequest
-from ottla.wire.messages.heartbeat import HeartbeatRequest
-from ottla.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
-from ottla.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
-from ottla.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from tests.kafka.groups.server import WEB_ID, GroupServer
 
 JOINED = groups.Joined(

@@ -2,13 +2,13 @@
 
 import pytest
 
-from ottla.wire.messages import alter_share_group_offsets as alter
-from ottla.wire.messages import delete_share_group_offsets as delete
-from ottla.wire.messages import describe_share_group_offsets as describe
-from ottla.wire.messages.describe_groups import DescribeGroupsRequest
-from ottla.wire.messages.list_groups import ListGroupsRequest
-from ottla.wire.messages.share_group_describe import ShareGroupDescribeRequest
-from ottla.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from ottla.common.wire.messages import alter_share_group_offsets as alter
+from ottla.common.wire.messages import delete_share_group_offsets as delete
+from ottla.common.wire.messages import describe_share_group_offsets as describe
+from ottla.common.wire.messages.describe_groups import DescribeGroupsRequest
+from ottla.common.wire.messages.list_groups import ListGroupsRequest
+from ottla.common.wire.messages.share_group_describe import ShareGroupDescribeRequest
+from ottla.common.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kafka.groups.coordinator_server import CoordinatorServer
 
 UNKNOWN_PARTITION, UNSUPPORTED, NOT_EMPTY, NOT_FOUND = 3, 35, 68, 69

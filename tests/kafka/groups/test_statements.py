@@ -7,14 +7,14 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from ottla.wire.messages.delete_groups import DeleteGroupsRequest
-from ottla.wire.messages.describe_groups import DescribeGroupsRequest
-from ottla.wire.messages.find_coordinator import FindCoordinatorRequest
-from ottla.wire.messages.heartbeat import HeartbeatRequest
-from ottla.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
-from ottla.wire.messages.leave_group import LeaveGroupRequest
-from ottla.wire.messages.list_groups import ListGroupsRequest
-from ottla.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
+from ottla.common.wire.messages.delete_groups import DeleteGroupsRequest
+from ottla.common.wire.messages.describe_groups import DescribeGroupsRequest
+from ottla.common.wire.messages.find_coordinator import FindCoordinatorRequest
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest
+from ottla.common.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from ottla.common.wire.messages.leave_group import LeaveGroupRequest
+from ottla.common.wire.messages.list_groups import ListGroupsRequest
+from ottla.common.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from tests.cluster.world import until
 from tests.kafka.groups.coordinator_server import (
     REBALANCE_MS,

@@ -7,25 +7,25 @@ import struct
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
+from ottla.broker.kafka.handling import Handler, RequestContext, ServedApi
+from ottla.broker.kafka.metadata.api_versions import ApiVersionsHandler, Feature, Features
+from ottla.broker.kafka.network.connection import KafkaConnection
+from ottla.broker.kafka.network.instruments import METHOD_PREFIX, KafkaInstruments
+from ottla.broker.kafka.network.server import KafkaServer
 from ottla.cluster.api.services import QuotasService
-from ottla.config.addresses import Address
-from ottla.config.broker_config import ConnectionLimits, TlsConfig
-from ottla.config.listeners import KafkaListener
-from ottla.kafka.handling import Handler, RequestContext, ServedApi
-from ottla.kafka.metadata.api_versions import ApiVersionsHandler, Feature, Features
-from ottla.kafka.network.connection import KafkaConnection
-from ottla.kafka.network.instruments import METHOD_PREFIX, KafkaInstruments
-from ottla.kafka.network.server import KafkaServer
-from ottla.metrics.registry import BrokerMetrics
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import ConnectionLimits, TlsConfig
+from ottla.common.config.brokers.listeners import KafkaListener
+from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.security.certificate_files import CertificateFiles
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_response
+from ottla.common.wire.frames import read_response_header, write_request_frame
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from ottla.common.wire.messages.produce import ProduceRequest
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.security.certificate_files import CertificateFiles
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header, write_request_frame
-from ottla.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from ottla.wire.messages.produce import ProduceRequest
 from tests.cluster.no_quotas import NoQuotas
 
 PLAIN = TlsConfig(certificate=None, key=None, ca=None, client_certificate_required=False)

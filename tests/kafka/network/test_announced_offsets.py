@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ottla.kafka.apis import transaction_apis
-from ottla.kafka.network.connection import KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+from ottla.broker.kafka.apis import transaction_apis
+from ottla.broker.kafka.network.connection import KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from tests.kafka.network.servers import Client, MakeServer, Server, hung_up_after
 from tests.kafka.transactions.scripted import ScriptedTransactions
 

@@ -12,24 +12,24 @@ from typing import Any
 
 import pytest
 
-from ottla.kafka.handling import (
+from ottla.broker.kafka.handling import (
     Begun,
     DisconnectError,
     FutureResponse,
     KnownResponse,
     RequestContext,
 )
-from ottla.kafka.network.connection import KAFKA_FIRST_REQUEST_TIME_MAX_MS
-from ottla.kafka.network.pipeline import KAFKA_BYTES_READ_AHEAD_MAX, KAFKA_REQUESTS_BEGUN_MAX
-from ottla.model.limits import KAFKA_FRAME_TIME_MIN_MS, KAFKA_STALLED_CROWDED_TIME_MAX_MS
-from ottla.runtime.request_memory import KAFKA_STALLED_TIME_MAX_MS, UnsentResponses
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from ottla.wire.messages.produce import (
+from ottla.broker.kafka.network.connection import KAFKA_FIRST_REQUEST_TIME_MAX_MS
+from ottla.broker.kafka.network.pipeline import KAFKA_BYTES_READ_AHEAD_MAX, KAFKA_REQUESTS_BEGUN_MAX
+from ottla.common.runtime.request_memory import KAFKA_STALLED_TIME_MAX_MS, UnsentResponses
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
 )
+from ottla.model.limits import KAFKA_FRAME_TIME_MIN_MS, KAFKA_STALLED_CROWDED_TIME_MAX_MS
 from tests.cluster.world import until
 from tests.kafka.network.servers import (
     PRODUCE_VERSION,
@@ -575,7 +575,7 @@ async def test_nothing_more_is_begun_while_the_client_does_not_take_its_answers(
 
 
 def produce_topic(name: str) -> Any:
-    from ottla.wire.messages.produce import TopicProduceResponse  # noqa: PLC0415
+    from ottla.common.wire.messages.produce import TopicProduceResponse  # noqa: PLC0415
 
     return TopicProduceResponse(name=name)
 

@@ -7,11 +7,11 @@ import struct
 
 import pytest
 
-from ottla.kafka.handling import DisconnectError
-from ottla.kafka.network.framing import FrameReader
+from ottla.broker.kafka.handling import DisconnectError
+from ottla.broker.kafka.network.framing import FrameReader
+from ottla.common.runtime.request_memory import RequestMemory
+from ottla.common.security.session import Sasl, SaslSession
 from ottla.model.limits import KAFKA_RECEIVE_BYTES
-from ottla.runtime.request_memory import RequestMemory
-from ottla.security.session import Sasl, SaslSession
 
 BYTES_MAX = 10 << 20
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from ottla.kafka.network.instruments import KafkaInstruments
-from ottla.metrics.registry import BrokerMetrics
+from ottla.broker.kafka.network.instruments import KafkaInstruments
+from ottla.common.metrics.registry import BrokerMetrics
 
 
 def page(metrics: BrokerMetrics) -> list[str]:

@@ -6,8 +6,8 @@ import asyncio
 from contextlib import aclosing
 from typing import Any
 
-from ottla.kafka.handling import Begun, FutureResponse, RequestContext
-from ottla.wire.messages.produce import ProduceRequest, ProduceResponse
+from ottla.broker.kafka.handling import Begun, FutureResponse, RequestContext
+from ottla.common.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.cluster.world import until
 from tests.kafka.network.servers import Server
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from ottla.cluster.serving.services.client_rates import QuotaWindows
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from ottla.model.image import ClusterImage, QuotaEntity
-from ottla.runtime.system_clock import SystemClock
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from tests.cluster.world import until
 from tests.kafka.network.servers import Server, answering
 

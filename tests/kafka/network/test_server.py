@@ -13,24 +13,24 @@ from typing import Any
 
 import pytest
 
-from ottla.config.addresses import Address
-from ottla.config.broker_config import TlsConfig
-from ottla.config.listeners import KafkaListener
-from ottla.kafka.handling import RequestContext
-from ottla.kafka.metadata.api_versions import REBOOTSTRAP_REQUIRED
-from ottla.model.replacing import replace
-from ottla.runtime.response_memory import ResponseMemory
-from ottla.runtime.scheduler import Work, running_scheduler
-from ottla.security.certificates import Authority
-from ottla.security.handshake import HANDSHAKE_COST_S
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from ottla.wire.messages.produce import (
+from ottla.broker.kafka.handling import RequestContext
+from ottla.broker.kafka.metadata.api_versions import REBOOTSTRAP_REQUIRED
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import TlsConfig
+from ottla.common.config.brokers.listeners import KafkaListener
+from ottla.common.runtime.response_memory import ResponseMemory
+from ottla.common.runtime.scheduler import Work, running_scheduler
+from ottla.common.security.certificates import Authority
+from ottla.common.security.handshake import HANDSHAKE_COST_S
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
     TopicProduceData,
     TopicProduceResponse,
 )
+from ottla.model.replacing import replace
 from tests.cluster.world import until
 from tests.kafka.network.servers import (
     IDENTITY,

@@ -6,9 +6,9 @@ import asyncio
 from contextlib import aclosing
 from typing import Any
 
-from ottla.kafka.handling import Begun, FutureResponse, RequestContext, Throttled
-from ottla.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from ottla.wire.messages.produce import ProduceRequest, ProduceResponse
+from ottla.broker.kafka.handling import Begun, FutureResponse, RequestContext, Throttled
+from ottla.common.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from ottla.common.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.cluster.world import until
 from tests.kafka.network.servers import Server, answering
 

@@ -5,13 +5,13 @@ import random
 
 import pytest
 
-from ottla.kafka.handling import DisconnectError, KnownResponse
-from ottla.kafka.network.pipeline import KAFKA_LOOKUPS_PER_TURN_MAX
-from ottla.runtime.scheduler import SLICE_S, Client, Scheduler, Work, running_scheduler
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.frames import write_request_frame
-from ottla.wire.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
-from ottla.wire.messages.produce import ProduceResponse
+from ottla.broker.kafka.handling import DisconnectError, KnownResponse
+from ottla.broker.kafka.network.pipeline import KAFKA_LOOKUPS_PER_TURN_MAX
+from ottla.common.runtime.scheduler import SLICE_S, Client, Scheduler, Work, running_scheduler
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.frames import write_request_frame
+from ottla.common.wire.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from ottla.common.wire.messages.produce import ProduceResponse
 from tests.kafka.network.servers import alive, served
 
 

@@ -6,10 +6,20 @@ from typing import Any, cast
 
 import pytest
 
+from ottla.broker.kafka.apis import transaction_apis
+from ottla.broker.kafka.handling import Connection, RequestContext
 from ottla.cluster.api.transactions import TransactionDescription, TransactionListing
-from ottla.config.addresses import Address
-from ottla.kafka.apis import transaction_apis
-from ottla.kafka.handling import Connection, RequestContext
+from ottla.common.config.addresses import Address
+from ottla.common.wire.codec import read_message, read_request, write_message
+from ottla.common.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+from ottla.common.wire.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnTopic,
+)
+from ottla.common.wire.messages.describe_transactions import DescribeTransactionsRequest
+from ottla.common.wire.messages.end_txn import EndTxnRequest
+from ottla.common.wire.messages.list_transactions import ListTransactionsRequest
+from ottla.common.wire.schema import Message
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     CoordinatorLoadInProgressError,
@@ -20,16 +30,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity, TransactionState
-from ottla.wire.codec import read_message, read_request, write_message
-from ottla.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
-from ottla.wire.messages.add_partitions_to_txn import (
-    AddPartitionsToTxnRequest,
-    AddPartitionsToTxnTopic,
-)
-from ottla.wire.messages.describe_transactions import DescribeTransactionsRequest
-from ottla.wire.messages.end_txn import EndTxnRequest
-from ottla.wire.messages.list_transactions import ListTransactionsRequest
-from ottla.wire.schema import Message
 from tests.kafka.transactions.scripted import ScriptedTransactions
 
 PRODUCER = ProducerIdentity(ProducerId(7), ProducerEpoch(3))

@@ -7,12 +7,24 @@ from typing import Any
 
 import pytest
 
+from ottla.broker.kafka.data.write_txn_markers import WriteTxnMarkersHandler
+from ottla.broker.kafka.groups.txn_offset_commit import TxnOffsetCommitHandler
+from ottla.broker.kafka.handling import Connection, RequestContext
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.wire.codec import read_message, read_request, write_message
+from ottla.common.wire.messages.txn_offset_commit import (
+    TxnOffsetCommitRequest,
+    TxnOffsetCommitRequestPartition,
+    TxnOffsetCommitRequestTopic,
+)
+from ottla.common.wire.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+)
+from ottla.common.wire.schema import Message
 from ottla.coordinator.requests import CommitOffsets, CommittingTransaction
-from ottla.kafka.data.write_txn_markers import WriteTxnMarkersHandler
-from ottla.kafka.groups.txn_offset_commit import TxnOffsetCommitHandler
-from ottla.kafka.handling import Connection, RequestContext
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     GroupIdNotFoundError,
@@ -24,18 +36,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from ottla.wire.codec import read_message, read_request, write_message
-from ottla.wire.messages.txn_offset_commit import (
-    TxnOffsetCommitRequest,
-    TxnOffsetCommitRequestPartition,
-    TxnOffsetCommitRequestTopic,
-)
-from ottla.wire.messages.write_txn_markers import (
-    WritableTxnMarker,
-    WritableTxnMarkerTopic,
-    WriteTxnMarkersRequest,
-)
-from ottla.wire.schema import Message
 from tests.kafka.groups.server import UNKNOWN_ID, WEB_ID, OneTopic, ScriptedGroups
 
 PRODUCER = ProducerIdentity(ProducerId(7), ProducerEpoch(3))

@@ -6,22 +6,22 @@ import asyncio
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from ottla.record.compression import Codec
-from ottla.wire.messages.create_topics import (
+from ottla.common.record.compression import Codec
+from ottla.common.wire.messages.create_topics import (
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from ottla.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
-from ottla.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
-from ottla.wire.messages.produce import (
+from ottla.common.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from ottla.common.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from ottla.common.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,
     TopicProduceData,
 )
-from ottla.wire.schema import Message
+from ottla.common.wire.schema import Message
 from tests.batches import batch as raw_batch
 from tests.grpc_api.running_broker import RunningBroker
 from tests.kafka.network.servers import Client

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.wire.messages.describe_acls import DescribeAclsRequest
+from ottla.common.wire.messages.describe_acls import DescribeAclsRequest
 from tests.kafka.whole.broker import WholeBroker
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -8,13 +8,13 @@ import struct
 
 import pytest
 
-from ottla.record.batch import split_batches
-from ottla.record.compression import Codec
-from ottla.wire.api_keys import ApiKey
-from ottla.wire.codec import read_response
-from ottla.wire.frames import read_response_header
-from ottla.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from ottla.wire.messages.metadata import MetadataRequest
+from ottla.common.record.batch import split_batches
+from ottla.common.record.compression import Codec
+from ottla.common.wire.api_keys import ApiKey
+from ottla.common.wire.codec import read_response
+from ottla.common.wire.frames import read_response_header
+from ottla.common.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from ottla.common.wire.messages.metadata import MetadataRequest
 from tests.kafka.whole.broker import WholeBroker, batch
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator
 import grpc
 import pytest
 
+from ottla.common.runtime.broker_memory import BrokerMemory
+from ottla.common.runtime.response_memory import ResponseMemory
+from ottla.common.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from ottla.model.limits import KIB, MIB
-from ottla.runtime.broker_memory import BrokerMemory
-from ottla.runtime.response_memory import ResponseMemory
 from ottla.v1 import log_pb2, log_pb2_grpc
-from ottla.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tests.grpc_api.running_broker import refusal
 from tests.kafka.whole.broker import WholeBroker, batch
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from ottla.wire.messages.delete_records import (
+from ottla.common.wire.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
     DeleteRecordsTopic,
 )
-from ottla.wire.messages.delete_topics import DeleteTopicsRequest
+from ottla.common.wire.messages.delete_topics import DeleteTopicsRequest
 from tests.kafka.whole.broker import TIMEOUT_MS, WholeBroker, batch
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -7,25 +7,25 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from ottla.wire.messages.find_coordinator import FindCoordinatorRequest
-from ottla.wire.messages.init_producer_id import InitProducerIdRequest
-from ottla.wire.messages.list_offsets import (
+from ottla.common.wire.messages.find_coordinator import FindCoordinatorRequest
+from ottla.common.wire.messages.init_producer_id import InitProducerIdRequest
+from ottla.common.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from ottla.wire.messages.offset_commit import (
+from ottla.common.wire.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from ottla.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
-from ottla.wire.messages.offset_for_leader_epoch import (
+from ottla.common.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from ottla.common.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from ottla.wire.messages.produce import ProduceRequest, TopicProduceData
+from ottla.common.wire.messages.produce import ProduceRequest, TopicProduceData
 from tests.kafka.whole.broker import NO_BROKERS, TIMEOUT_MS, Identity, WholeBroker, batch, produce
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

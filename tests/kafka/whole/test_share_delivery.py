@@ -9,19 +9,19 @@ from uuid import UUID
 import grpc
 import pytest
 
-from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
-from ottla.record.batch import split_batches, with_header
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.v1 import configs_pb2, groups_pb2, groups_pb2_grpc, share_groups_pb2_grpc
-from ottla.v1 import share_groups_pb2 as pb
-from ottla.wire.messages import share_acknowledge, share_fetch
-from ottla.wire.messages.alter_client_quotas import (
+from ottla.common.record.batch import split_batches, with_header
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
+from ottla.common.wire.messages import share_acknowledge, share_fetch
+from ottla.common.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     OpData,
     RequestEntityData,
     RequestEntryData,
 )
+from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
+from ottla.v1 import configs_pb2, groups_pb2, groups_pb2_grpc, share_groups_pb2_grpc
+from ottla.v1 import share_groups_pb2 as pb
 from tests.kafka.whole.broker import WholeBroker, batch
 from tests.polling import until
 

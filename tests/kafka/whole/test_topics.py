@@ -4,22 +4,25 @@ from __future__ import annotations
 
 import pytest
 
-from ottla.wire.messages.create_topics import (
+from ottla.common.wire.messages.create_topics import (
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsRequest,
 )
-from ottla.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
-from ottla.wire.messages.describe_topic_partitions import (
+from ottla.common.wire.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+)
+from ottla.common.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,
 )
-from ottla.wire.messages.list_offsets import (
+from ottla.common.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsTopic,
 )
-from ottla.wire.messages.metadata import MetadataRequest
+from ottla.common.wire.messages.metadata import MetadataRequest
 from tests.kafka.whole.broker import PARTITIONS, TIMEOUT_MS, WholeBroker, batch
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -11,10 +11,10 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.protobuf import ProtobufCodec
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.protobuf import ProtobufCodec
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 
 IMPORTS = [
     each.DESCRIPTOR for each in (any_pb2, duration_pb2, struct_pb2, timestamp_pb2, wrappers_pb2)

@@ -12,10 +12,10 @@ import avro.io
 import avro.schema
 import pytest
 
-from ottla.record import varint
-from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
+from ottla.common.record import varint
+from ottla.common.schemas.codec.base import DecodingLimitError, SchemaMismatchError
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 
 
 def record(name, /, **fields):

@@ -6,10 +6,10 @@ from uuid import UUID
 
 import pytest
 
-from ottla.record import varint
-from ottla.schemas.codec.base import Budget, DecodingLimitError, SchemaMismatchError, listed
-from ottla.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
-from ottla.schemas.codec.framing import (
+from ottla.common.record import varint
+from ottla.common.schemas.codec.base import Budget, DecodingLimitError, SchemaMismatchError, listed
+from ottla.common.schemas.codec.conversion import TURN_BYTES, Converted, JsonConverter
+from ottla.common.schemas.codec.framing import (
     Frame,
     encode_message_path,
     frame_of,
@@ -17,7 +17,7 @@ from ottla.schemas.codec.framing import (
     prefix_of,
     split_message_path,
 )
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

@@ -9,9 +9,9 @@ from zoneinfo import ZoneInfo
 import msgspec
 import pytest
 
-from ottla.schemas.codec.comparing import Comparison
-from ottla.schemas.codec.json_values import check_untyped, json_reader, write_json
-from ottla.schemas.codec.shapes import shape_of
+from ottla.common.schemas.codec.comparing import Comparison
+from ottla.common.schemas.codec.json_values import check_untyped, json_reader, write_json
+from ottla.common.schemas.codec.shapes import shape_of
 from tests.schemas.codec.small_schemas import of, rejects
 from tests.values.test_plain_json import Level
 from tests.values.test_writing_classes import A, B, Ids, Loose

@@ -11,19 +11,19 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
-from ottla.schemas.codec.conversion import TURN_BYTES, JsonConverter
-from ottla.schemas.codec.json_values import json_reader, write_json
-from ottla.schemas.codec.plain_storing import (
+from ottla.common.schemas.codec.base import DecodingLimitError, SchemaMismatchError
+from ottla.common.schemas.codec.conversion import TURN_BYTES, JsonConverter
+from ottla.common.schemas.codec.json_values import json_reader, write_json
+from ottla.common.schemas.codec.plain_storing import (
     FAILED_BRANCHES_MAX,
     PlainStores,
     check_oneofs,
     failed_branches,
 )
-from ottla.schemas.codec.protobuf_types import ProtobufTypes
-from ottla.schemas.codec.shapes import shape_of
-from ottla.schemas.codec.storing import Stores
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.codec.protobuf_types import ProtobufTypes
+from ottla.common.schemas.codec.shapes import shape_of
+from ottla.common.schemas.codec.storing import Stores
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

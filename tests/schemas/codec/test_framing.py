@@ -4,8 +4,13 @@ from uuid import UUID
 
 import pytest
 
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.framing import encode_message_path, frame_of, prefix_of, split_message_path
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.framing import (
+    encode_message_path,
+    frame_of,
+    prefix_of,
+    split_message_path,
+)
 
 GUID = UUID(int=77)
 

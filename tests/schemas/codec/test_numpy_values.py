@@ -10,7 +10,7 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from ottla.schemas.codec.numpy_values import without_numpy
+from ottla.common.schemas.codec.numpy_values import without_numpy
 from tests.schemas.codec.small_schemas import model, rejects
 
 ONE, AT = np.int8(1), datetime(2026, 1, 31, tzinfo=UTC)

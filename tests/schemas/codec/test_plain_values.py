@@ -12,11 +12,11 @@ from uuid import UUID
 import pytest
 from google.protobuf.message_factory import GetMessageClass
 
-from ottla.schemas.codec.base import DecodingLimitError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.protobuf import ProtobufCodec, path_of
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.codec.base import DecodingLimitError
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.protobuf import ProtobufCodec, path_of
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

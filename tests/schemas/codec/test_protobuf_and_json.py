@@ -7,12 +7,12 @@ from functools import cache
 
 import pytest
 
-from ottla.schemas.codec.base import DecodingLimitError, SchemaMismatchError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.protobuf import ProtobufCodec
-from ottla.schemas.errors import InvalidSchemaError
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
-from ottla.schemas.parsing import parse_protobuf
+from ottla.common.schemas.codec.base import DecodingLimitError, SchemaMismatchError
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.protobuf import ProtobufCodec
+from ottla.common.schemas.errors import InvalidSchemaError
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.parsing import parse_protobuf
 
 pytestmark = pytest.mark.slow  # it runs the Protobuf compiler
 

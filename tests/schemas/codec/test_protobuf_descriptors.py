@@ -8,11 +8,11 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 
-from ottla.schemas.codec.base import SchemaMismatchError
-from ottla.schemas.codec.formats import codec_for
-from ottla.schemas.codec.framing import encode_message_path, split_message_path
-from ottla.schemas.codec.protobuf import ProtobufCodec
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.codec.base import SchemaMismatchError
+from ottla.common.schemas.codec.formats import codec_for
+from ottla.common.schemas.codec.framing import encode_message_path, split_message_path
+from ottla.common.schemas.codec.protobuf import ProtobufCodec
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from tests.schemas.codec.small_schemas import protobuf, protobuf_file, rejects
 from tests.schemas.codec.test_bounds import nested
 from tests.schemas.codec.test_plain_values import generated

@@ -12,9 +12,9 @@ import msgspec
 import pydantic
 import pytest
 
-from ottla.schemas.codec.base import path_to
-from ottla.schemas.codec.json_values import unsupported_field
-from ottla.schemas.codec.reviewing import review_instance, write_tolerant_json
+from ottla.common.schemas.codec.base import path_to
+from ottla.common.schemas.codec.json_values import unsupported_field
+from ottla.common.schemas.codec.reviewing import review_instance, write_tolerant_json
 from tests.schemas.codec.small_schemas import model, of, rejects
 
 T = TypeVar("T")

@@ -13,11 +13,11 @@ import pydantic
 import pytest
 from typing_extensions import TypeAliasType, TypedDict
 
-from ottla.schemas.codec import shapes
-from ottla.schemas.codec.json_values import json_reader, write_json
-from ottla.schemas.codec.matching import Fit, fit
-from ottla.schemas.codec.schema_types import reachable, type_name
-from ottla.schemas.codec.shapes import shape_of
+from ottla.common.schemas.codec import shapes
+from ottla.common.schemas.codec.json_values import json_reader, write_json
+from ottla.common.schemas.codec.matching import Fit, fit
+from ottla.common.schemas.codec.schema_types import reachable, type_name
+from ottla.common.schemas.codec.shapes import shape_of
 from tests.schemas.codec.small_schemas import array, avro, enum, mapping, model, of, record, rejects
 from tests.values.test_examples import Cleanup, Node
 from tests.values.test_plain_json import Mixed, Renamed, Unknown, always_equal

@@ -11,8 +11,8 @@ import fastavro
 import msgspec
 import pytest
 
-from ottla.schemas.codec import scalars
-from ottla.schemas.codec.base import json_number
+from ottla.common.schemas.codec import scalars
+from ottla.common.schemas.codec.base import json_number
 from tests.schemas.codec.small_schemas import (
     array,
     avro,

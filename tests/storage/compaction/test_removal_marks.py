@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import read_header, with_header
+from ottla.common.record.records import iterate_records
+from ottla.common.record.rewriting import has_removal_mark, with_records
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import read_header, with_header
-from ottla.record.records import iterate_records
-from ottla.record.rewriting import has_removal_mark, with_records
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted
 from ottla.storage.log_config import INT64_MAX, CompactionConfig

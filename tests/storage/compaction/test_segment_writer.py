@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, restamped
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch, restamped
-from ottla.simulation.machines.disk import SimulatedDisk
 from ottla.storage.compaction.segment_writer import SegmentWriter
 from ottla.storage.format import POSITION_MAX
+from simulation.machines.disk import SimulatedDisk
 from tests.storage.compacting import keyed
 
 DIRECTORY = Path("/")

@@ -3,7 +3,7 @@
     python load.py GRPC KAFKA NAME LEVEL [REPLICAS]
 
 Runs with the interpreter of each version, for applications are upgraded before or after brokers. By
-gRPC it is the workload of :mod:`ottla.testing.workload`; by Kafka's protocol an idempotent producer
+gRPC it is the workload of :mod:`tests.workload`; by Kafka's protocol an idempotent producer
 and a group of two consumers. From metadata level 2 on, a producer also commits and aborts
 transactions.
 """
@@ -26,7 +26,7 @@ from levels import additions
 
 from ottla.client import LATEST, Admin, NewTopic, TopicPartition
 from ottla.model.errors import OttlaError
-from ottla.testing.workload import Workload
+from tests.workload import Workload
 
 PER_SECOND = 50
 PARTITIONS = 4

@@ -254,13 +254,13 @@ def environment_variables() -> list[str]:
 
 def setting_defaults() -> Iterator[tuple[str, str]]:
     tables = {
-        "broker": "settings:SETTINGS",
+        "broker": "brokers.settings:SETTINGS",
         "topic": "topic_settings:TOPIC_SETTINGS",
-        "group": "group_settings:OF_ONE_GROUP",
-        "share group": "share_settings:OF_ONE_SHARE_GROUP",
+        "group": "brokers.group_settings:OF_ONE_GROUP",
+        "share group": "brokers.share_settings:OF_ONE_SHARE_GROUP",
     }
     for owner, table in tables.items():
-        for key, row in pkgutil.resolve_name(f"ottla.config.{table}").items():
+        for key, row in pkgutil.resolve_name(f"ottla.common.config.{table}").items():
             yield f"{owner} {key}", row.default
             if getattr(row, "dynamic", False):
                 yield f"{owner} {key} is dynamic", ""
@@ -293,8 +293,8 @@ def grpc_names() -> tuple[dict[str, str], dict[str, str]]:
 
 def http() -> Iterator[str]:
     """Name the routes, and the parameters and fields that the OpenAPI document describes."""
-    from ottla.http_api import openapi, routes
-    from ottla.http_api.registry import routes as registry
+    from ottla.broker.http.api import openapi, routes
+    from ottla.broker.http.api.registry import routes as registry
 
     def listed(routes_of: Any) -> Any:
         return routes_of(*(Mock() for _ in inspect.signature(routes_of).parameters))
@@ -352,8 +352,8 @@ def asked_of_a_broker() -> dict[str, Any]:
 
 def surface() -> dict[str, Any]:
     from ottla.cli.main import cli
-    from ottla.config.settings import SETTINGS, UNIT_ROWS
-    from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+    from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
+    from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 
     others = [f"{module}:{name}" for module, names in OTHER_NAMES.items() for name in names.split()]
     methods, fields = grpc_names()

@@ -21,6 +21,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.internal_topics import usable_broker_count
 from ottla.controller.requests import CreatedTopic, NewTopic
 from ottla.model.errors import (
@@ -33,7 +34,6 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_BATCH_BYTES_MAX
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.runtime.logging import Event, Severity, emit
 
 OFFSETS_TOPIC_CREATED = Event("groups.offsets_topic_created")
 OFFSETS_TOPIC_NOT_CREATED = Event("groups.offsets_topic_not_created", Severity.WARNING)

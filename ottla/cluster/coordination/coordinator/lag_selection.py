@@ -11,7 +11,7 @@ from collections.abc import Hashable, Sequence
 from heapq import heappush, heappushpop
 from typing import Final
 
-from ottla.metrics.samples import GroupLagSample
+from ottla.common.metrics.samples import GroupLagSample
 
 TROUBLE_AGE_S: Final = 60
 """A record that has waited longer may be a problem. Alerts begin at ten times as much."""

@@ -31,14 +31,14 @@ from typing import Final, NamedTuple
 from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordination.coordinator.lag_selection import LagSelection, Sweep, is_trouble
 from ottla.cluster.replicas.partitions.lag_meter import Lag, Position
+from ottla.common.metrics.samples import GroupLagSample, GroupSample, GroupsSample
+from ottla.common.runtime.scheduler import paced
 from ottla.coordinator.requests import GroupSummary
-from ottla.metrics.samples import GroupLagSample, GroupSample, GroupsSample
 from ottla.model.group_states import REBALANCING
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.model.missed_records import Loss
-from ottla.runtime.scheduler import paced
 
 GROUP_SERIES_MAX: Final = 2_000
 """Groups that one broker names in ``/metrics``. Clients that generate a new id at each start leave

@@ -28,9 +28,9 @@ from typing import Final, NamedTuple
 from ottla.cluster.coordination.coordinator.log import GroupLog, LogContents
 from ottla.cluster.coordination.coordinator.machine import ShardMachine
 from ottla.cluster.coordination.coordinator.open_transactions import OpenTransactions
+from ottla.common.runtime.scheduler import Work, paced
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.limits import GROUP_LOG_RECORDS_MIN
-from ottla.runtime.scheduler import Work, paced
 
 RECORDS_PER_APPEND_MAX: Final = 2_000
 """Live records that are written again in one append."""

@@ -30,6 +30,13 @@ from ottla.cluster.coordination.transactions.transaction_markers import append_m
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
+from ottla.common.record.batch import BatchHeader, RecordBatch, split_batches
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.keys import read_pairs
+from ottla.common.record.records import iterate_records, record_bytes
+from ottla.common.record.transaction_markers import read_marker
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.purgatory import Outcome
 from ottla.coordinator.effects import GroupRecord
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
@@ -41,14 +48,7 @@ from ottla.model.errors import (
 from ottla.model.ids import LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.limits import GROUP_BATCH_BYTES_MAX, MIB
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import BatchHeader, RecordBatch, split_batches
-from ottla.record.builder import BatchBuilder
-from ottla.record.keys import read_pairs
-from ottla.record.records import iterate_records, record_bytes
-from ottla.record.transaction_markers import read_marker
 from ottla.replication.leader import ACKS_ALL
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.purgatory import Outcome
 from ottla.storage.log.removal import RemoveLater
 from ottla.storage.segment.damage import DamagedLogError
 

@@ -25,7 +25,10 @@ from typing import Final, NamedTuple
 from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
 from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.replicas.partitions.lag_meter import Lag, Position
-from ottla.config.resume_settings import resumes_at_log_start
+from ottla.common.config.brokers.resume_settings import resumes_at_log_start
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.scheduler import paced
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.coordinator.known_logs import KnownLogs
 from ottla.coordinator.losses import Gap, UpdateLosses
 from ottla.coordinator.requests import CommitOffsets, CommittedOffset
@@ -34,9 +37,6 @@ from ottla.model.ids import NO_BROKER, BrokerId, Offset, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.model.replacing import replace
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.scheduler import paced
-from ottla.runtime.waiting import wait_for_event
 
 CHECK_INTERVAL_MS: Final = 1_000
 

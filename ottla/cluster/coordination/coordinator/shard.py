@@ -46,6 +46,11 @@ from ottla.cluster.coordination.coordinator.log import GroupLog
 from ottla.cluster.coordination.coordinator.machine import ShardClock, ShardMachine
 from ottla.cluster.coordination.coordinator.open_transactions import OpenTransactions
 from ottla.cluster.coordination.coordinator.pending import Waiting, WaitingRequests
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.purgatory import Outcome
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.coordinator.effects import Answer, Effects, GroupRecord, Token
 from ottla.coordinator.stored_time import ClockReading
 from ottla.model.errors import (
@@ -58,11 +63,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import GROUP_LOG_RECORDS_MIN, GROUP_LOG_WRITABLE_INTERVAL_MS
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.purgatory import Outcome
-from ottla.runtime.waiting import wait_for_event
 
 LOAD_WAIT_MS: Final = 2_000
 """Requests wait for a load until it has taken this long; later ones are rejected at once."""

@@ -28,6 +28,7 @@ from ottla.cluster.coordination.coordinator.machine import GroupMachine
 from ottla.cluster.coordination.coordinator.shard import HostedShard, ShardContext
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import (
     CoordinatorLoadInProgressError,
     CoordinatorNotAvailableError,
@@ -37,7 +38,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.runtime.waiting import wait_for_event
 
 CLOCK_CHECK_MS: Final = 1_000
 """Shards follow a jump of the wall clock within this time."""

@@ -13,12 +13,12 @@ from typing import Final, Protocol
 
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.services import GroupsService
+from ottla.common.runtime.backoff import Backoff
 from ottla.coordinator.requests import GroupRequest
 from ottla.coordinator.share.requests import ReadShareState, WriteShareState
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import BrokerId
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
-from ottla.runtime.backoff import Backoff
 
 SHARE_STATE_RETRY_MS: Final = 12_000
 """How long a call is retried: longer than a coordinator's failover, shorter than a client's request

@@ -13,13 +13,13 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
+from ottla.common.runtime.scheduler import paced
 from ottla.coordinator.requests import GroupType, ListGroups
 from ottla.coordinator.share.requests import DescribeShareOffsets
 from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.runtime.scheduler import paced
 
 
 class Unread(NamedTuple):

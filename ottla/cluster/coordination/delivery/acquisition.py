@@ -9,13 +9,13 @@ from ottla.cluster.api.share import AcquireLimits, PartitionAcquired
 from ottla.cluster.coordination.delivery.partition import Member, SharePartition
 from ottla.cluster.coordination.delivery.windows import Window
 from ottla.cluster.replicas.archive.cache import ArchiveReadError
-from ottla.delivery.machine import DeliveryMachine, Offer
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.scheduler import Work, turn
+from ottla.coordinator.delivery.machine import DeliveryMachine, Offer
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.limits import KIB
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, AcquiredRange
-from ottla.runtime.files import Buffer
-from ottla.runtime.response_memory import Reservation
-from ottla.runtime.scheduler import Work, turn
 
 READ_BYTES_MIN: Final = 16 * KIB
 """One read for a few records, such as those that are delivered again."""

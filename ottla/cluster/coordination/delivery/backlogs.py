@@ -9,7 +9,7 @@ from typing import Final
 from ottla.cluster.coordination.delivery.description import verify
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.config.share_settings import keeps_unfinished
+from ottla.common.config.brokers.share_settings import keeps_unfinished
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 

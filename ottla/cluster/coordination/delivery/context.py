@@ -17,10 +17,10 @@ from ottla.cluster.coordination.delivery.windows import WindowCache
 from ottla.cluster.replicas.partitions.readers import Readers
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.reads.reading import ConsumerReader
-from ottla.config.share_settings import ShareSettings
-from ottla.delivery.machine import DeliveryMachine
+from ottla.common.config.brokers.share_settings import ShareSettings
+from ottla.common.runtime.clock import BrokerClock
+from ottla.coordinator.delivery.machine import DeliveryMachine
 from ottla.model.errors import OttlaError
-from ottla.runtime.clock import BrokerClock
 
 
 class DeliveryContext(Struct, frozen=True, kw_only=True):

@@ -22,12 +22,17 @@ from ottla.cluster.coordination.delivery.originals import (
 )
 from ottla.cluster.coordination.delivery.stored_state import StoredState
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.config.mirroring import mirror_source, read_only_error
-from ottla.config.share_settings import allows_dead_letters
-from ottla.config.topic_settings import DEAD_LETTERS_ALLOWED
-from ottla.delivery.machine import DeadRange, DeliveryMachine
-from ottla.erasing.decoding import ContentDecoder
-from ottla.erasing.origins import Origin, fingerprints_of
+from ottla.common.config.brokers.share_settings import allows_dead_letters
+from ottla.common.config.mirroring import mirror_source, read_only_error
+from ottla.common.config.topic_settings import DEAD_LETTERS_ALLOWED
+from ottla.common.erasing.decoding import ContentDecoder
+from ottla.common.erasing.origins import Origin, fingerprints_of
+from ottla.common.record.builder import BatchBuilder, size_upper_bound
+from ottla.common.record.records import HEADERS_PER_RECORD_MAX, Record
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
+from ottla.coordinator.delivery.machine import DeadRange, DeliveryMachine
 from ottla.model import dead_letters
 from ottla.model.errors import (
     InvalidConfigError,
@@ -39,11 +44,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.limits import KIB
 from ottla.model.share_delivery import TRACEBACK_SEPARATOR
-from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.records import HEADERS_PER_RECORD_MAX, Record
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 DEAD_LETTER_FAILED: Final = Event("share.dead_letter_failed", Severity.WARNING)
 """A dead letter could not be written; its record stays unfinished until a retry succeeds."""

@@ -14,11 +14,11 @@ from ottla.cluster.coordination.coordinator.lag_selection import TROUBLE_AGE_S
 from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.replicas.partitions.lag_meter import LagMeter, Position
-from ottla.metrics.samples import DeliverySample, SharePartitionSample
+from ottla.common.metrics.samples import DeliverySample, SharePartitionSample
+from ottla.common.runtime.scheduler import paced
 from ottla.model.errors import FencedStateEpochError, GroupIdNotFoundError, OttlaError, Result
 from ottla.model.ids import Offset
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.runtime.scheduler import paced
 
 SHARE_PARTITION_SERIES_MAX: Final = 1_000
 """Pairs of share group and partition that one broker names in ``/metrics``; each has 16 series."""

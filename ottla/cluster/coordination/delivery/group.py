@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from typing import Final, Protocol
 
 from ottla.cluster.coordination.delivery.context import DeliveryContext
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import OttlaError, Result
 from ottla.model.share_state import ShareState, ShareStateRead, ShareStateWrite
-from ottla.runtime.tasks import TaskSupervisor
 
 _NO_CONFIGS: Final[Mapping[str, str]] = {}
 

@@ -17,10 +17,10 @@ from ottla.cluster.coordination.delivery.originals import Originals, Source, rea
 from ottla.cluster.coordination.delivery.stored_state import StoredState
 from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.delivery.machine import DeliveryMachine
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.scheduler import Work, give_way
+from ottla.coordinator.delivery.machine import DeliveryMachine
 from ottla.model.errors import OttlaError
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.scheduler import Work, give_way
 
 CHECK_RETRY_MIN_MS: Final = 100
 CHECK_RETRY_MAX_MS: Final = 10_000

@@ -11,7 +11,7 @@ from typing import Final
 from ottla.cluster.api.services import FirstFrom, OffsetToFind
 from ottla.cluster.coordination.delivery.description import verify
 from ottla.cluster.coordination.delivery.partition import Member, SharePartition
-from ottla.delivery.machine import DeliveryMachine
+from ottla.coordinator.delivery.machine import DeliveryMachine
 from ottla.model.errors import FencedStateEpochError, LeaderNotAvailableError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.jobs import DeliveryState, JobAction, JobRange

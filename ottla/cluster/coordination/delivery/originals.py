@@ -10,15 +10,15 @@ from ottla.cluster.coordination.delivery.context import DeliveryContext
 from ottla.cluster.coordination.delivery.windows import Window
 from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.erasing.filter import Eraser
+from ottla.common.erasing.filter import Eraser
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.runtime.decoding import decode_off_loop
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.response_memory import Reservation
 from ottla.model.errors import OffsetNotAvailableError, OttlaError
 from ottla.model.limits import KIB
 from ottla.model.share_delivery import AcquiredRange
-from ottla.record.batch import split_batches
-from ottla.record.records import Record, iterate_records
-from ottla.runtime.decoding import decode_off_loop
-from ottla.runtime.files import Buffer
-from ottla.runtime.response_memory import Reservation
 
 RECORDS_AT_ONCE_MAX: Final = 200
 """Records that are decoded, or encoded, without serving other requests."""

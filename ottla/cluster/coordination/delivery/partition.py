@@ -30,13 +30,13 @@ from ottla.cluster.replicas.archive.cache import RETRY_MS
 from ottla.cluster.replicas.partitions.lookups import leader_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.readers import Readers, Watch, Watchlist
-from ottla.delivery.machine import DeliveryMachine
-from ottla.delivery.spans import Holder
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.response_memory import Reservation
+from ottla.coordinator.delivery.machine import DeliveryMachine
+from ottla.coordinator.delivery.spans import Holder
 from ottla.model.errors import GroupIdNotFoundError, NotLeaderOrFollowerError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.share_delivery import Acknowledgement
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.response_memory import Reservation
 
 LEADERSHIP_CHECK_INTERVAL_MS: Final = 50
 """How often a leader that has no lease, or no high watermark yet, checks again."""

@@ -26,7 +26,7 @@ from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.delivery.tombstones import UnreadTombstones
 from ottla.cluster.replicas.partitions.compaction_holds import Hold, Hosted
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.config.share_settings import keeps_unfinished
+from ottla.common.config.brokers.share_settings import keeps_unfinished
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.queues import COPY_RECORD, QueueIndex

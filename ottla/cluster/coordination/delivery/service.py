@@ -23,7 +23,10 @@ from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.session import BrokerShareSession
 from ottla.cluster.replicas.erasure.progress import key_of
-from ottla.delivery.history import AttemptHistory
+from ottla.common.runtime.scheduler import paced
+from ottla.common.runtime.tasks import TaskSupervisor
+from ottla.common.runtime.waiting import wait_for_event
+from ottla.coordinator.delivery.history import AttemptHistory
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.erasures import Erasure, Holding
 from ottla.model.errors import (
@@ -42,9 +45,6 @@ from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.multimap import MultiMap
 from ottla.model.queues import held_topics
 from ottla.model.shared_map import changed_keys
-from ottla.runtime.scheduler import paced
-from ottla.runtime.tasks import TaskSupervisor
-from ottla.runtime.waiting import wait_for_event
 
 SHARE_PARTITIONS_MAX: Final = 20_000
 """Pairs of share group and partition whose state one broker keeps; each takes a few kilobytes."""

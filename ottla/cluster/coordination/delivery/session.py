@@ -27,7 +27,9 @@ from ottla.cluster.coordination.delivery.acquisition import Acquisition
 from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.coordination.delivery.partition import Member, SharePartition
 from ottla.cluster.replicas.partitions.readers import Watchlist
-from ottla.delivery.acknowledgements import check_acknowledgements
+from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.scheduler import Work, turn
+from ottla.coordinator.delivery.acknowledgements import check_acknowledgements
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRecordStateError,
@@ -40,8 +42,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import AcknowledgeType, AcquiredRange
 from ottla.model.topic_names import check_topic_name_length
-from ottla.runtime.response_memory import Reservation
-from ottla.runtime.scheduler import Work, turn
 
 _RENEW: Final = AcknowledgeType.RENEW
 

@@ -22,7 +22,9 @@ from ottla.cluster.coordination.delivery.group import DeliveryGroup
 from ottla.cluster.replicas.archive.cache import ArchiveReadError
 from ottla.cluster.replicas.partitions.lookups import leader_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.delivery.machine import DeliveryMachine
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.coordinator.delivery.machine import DeliveryMachine
 from ottla.model.errors import (
     FencedLeaderEpochError,
     FencedStateEpochError,
@@ -35,8 +37,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_OFFSET, Offset
 from ottla.model.log_history import leader_history
 from ottla.model.share_state import SharePartitionId, ShareState, ShareStateRead, ShareStateWrite
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.logging import Event, Severity, emit
 
 STORE_RETRY_MS: Final = 100
 """The pause after a failed call. The store itself has already retried for a while."""

@@ -16,15 +16,22 @@ from concurrent.futures import Executor
 from functools import partial
 from typing import Final, NamedTuple
 
+from ottla.common.record.batch import (
+    BASE_BYTES,
+    CODEC_MASK,
+    CONTROL_BIT,
+    HEADER,
+    RecordBatch,
+    with_header,
+)
+from ottla.common.record.keys import record_ends, scan_keys
+from ottla.common.record.records import record_bytes
+from ottla.common.runtime.decoding import decode_off_loop
+from ottla.common.runtime.files import Buffer
 from ottla.model.errors import OttlaError
 from ottla.model.limits import KIB
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcquiredRange
-from ottla.record.batch import BASE_BYTES, CODEC_MASK, CONTROL_BIT, HEADER, RecordBatch, with_header
-from ottla.record.keys import record_ends, scan_keys
-from ottla.record.records import record_bytes
-from ottla.runtime.decoding import decode_off_loop
-from ottla.runtime.files import Buffer
 
 WINDOWS_PER_PARTITION_MAX: Final = 4
 """One for new records, and a few for records that are delivered again."""

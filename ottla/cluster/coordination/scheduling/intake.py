@@ -24,6 +24,17 @@ from ottla.cluster.coordination.scheduling.schedule import SLICE_RECORDS, Schedu
 from ottla.cluster.coordination.scheduling.scheduler import Scheduler
 from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
 from ottla.cluster.replicas.partitions.data_directory import Use
+from ottla.common.record.batch import CODEC_MASK, BatchHeader, RecordBatch
+from ottla.common.record.builder import Headers
+from ottla.common.record.key_hash import placement_for
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.schedule_headers import Scheduling, parse_request
+from ottla.common.record.validation import check_client_batch
+from ottla.common.runtime.logging import Event, emit
+from ottla.common.runtime.memory import decompression_slots
+from ottla.common.runtime.scheduler import Work, give_way
+from ottla.common.schemas.codec.framing import key_form
+from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.coordinator.scheduling.records import Target
 from ottla.coordinator.scheduling.requests import Stored, pieces, to_store
 from ottla.model.contract import MURMUR2, NewKey
@@ -41,18 +52,7 @@ from ottla.model.ids import NO_TIMESTAMP_MS, Offset
 from ottla.model.limits import KIB, MIB
 from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch
-from ottla.record.builder import Headers
-from ottla.record.key_hash import placement_for
-from ottla.record.records import Record, iterate_records
-from ottla.record.schedule_headers import Scheduling, parse_request
-from ottla.record.validation import check_client_batch
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.logging import Event, emit
-from ottla.runtime.memory import decompression_slots
-from ottla.runtime.scheduler import Work, give_way
-from ottla.schemas.codec.framing import key_form
-from ottla.schemas.required_ids import UnknownSchemaIdError
 
 REQUEST_BYTES_MAX: Final = 7 * MIB
 """The records of one request, uncompressed; and so the largest scheduled record."""

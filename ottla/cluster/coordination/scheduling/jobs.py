@@ -18,6 +18,8 @@ from ottla.cluster.coordination.scheduling.schedule import (
     SLICE_RECORDS,
     Schedule,
 )
+from ottla.common.record.scheduled_records import stored_key, stored_value
+from ottla.common.runtime.scheduler import give_way
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.scheduling.entries import entry_due_ms, entry_offset
 from ottla.coordinator.scheduling.records import BARRIER_KEY
@@ -30,8 +32,6 @@ from ottla.model.jobs import (
     ScheduledRecord,
 )
 from ottla.model.replacing import replace
-from ottla.record.scheduled_records import stored_key, stored_value
-from ottla.runtime.scheduler import give_way
 
 SCAN_ENTRIES: Final = 1_000
 """Entries that are compared in one step."""

@@ -28,6 +28,12 @@ from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.replicas.erasure.progress import first_unapplied
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.record.batch import RecordBatch, split_batches
+from ottla.common.record.records import iterate_records
+from ottla.common.record.scheduled_records import payload_of
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import Work, give_way
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.scheduling.entries import entry_offset
 from ottla.coordinator.scheduling.records import BARRIER_KEY, Target
@@ -36,12 +42,6 @@ from ottla.coordinator.scheduling.timetable import Delivery, Due, Timetable
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB, SCHEDULED_DELIVERY_TIMEOUT_MS
-from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.records import iterate_records
-from ottla.record.scheduled_records import payload_of
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import Work, give_way
-from ottla.runtime.waiting import wait_for_event
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead
 

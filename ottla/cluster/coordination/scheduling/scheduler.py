@@ -14,9 +14,10 @@ from ottla.cluster.coordination.coordinator.coordinator_topic import Coordinator
 from ottla.cluster.coordination.scheduling.schedule import Schedule, ScheduleContext
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import SettingsOf
-from ottla.config.contracts import contract_of
+from ottla.common.config.contracts import contract_of
+from ottla.common.metrics.samples import ScheduledSample
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.coordinator.scheduling.records import Target
-from ottla.metrics.samples import ScheduledSample
 from ottla.model.errors import (
     CoordinatorNotAvailableError,
     LeaderNotAvailableError,
@@ -26,7 +27,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
-from ottla.runtime.waiting import wait_for_event
 
 LOAD_WAIT_MAX_MS: Final = 5_000
 """How long a request waits for a new leader to load the log. The client then retries."""

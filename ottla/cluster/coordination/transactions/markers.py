@@ -31,13 +31,13 @@ from ottla.cluster.api.transactions import (
     TransactionMarker,
     TransactionMarkersService,
 )
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.errors import InvalidProducerEpochError, LeaderNotAvailableError, OttlaError
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 
 MARKERS_PER_CALL_MAX: Final = 500
 """Transactions whose markers are written in one call to a leader. Those that end meanwhile wait for

@@ -35,6 +35,7 @@ from ottla.cluster.coordination.coordinator.shard import HeldLease
 from ottla.cluster.coordination.coordinator.shards import CoordinatorShards
 from ottla.cluster.coordination.transactions.announced_offsets import AnnouncedOffsets
 from ottla.cluster.coordination.transactions.shard import HostedTransactions
+from ottla.common.runtime.clock import Clock
 from ottla.coordinator.consumer.topic_expression_syntax import ALPHABET
 from ottla.coordinator.consumer.topic_expressions import TopicPattern
 from ottla.coordinator.transactions.metadata import IDLE
@@ -58,7 +59,6 @@ from ottla.model.ids import NO_TIMESTAMP_MS, BrokerId, ProducerId, TopicPartitio
 from ottla.model.replacing import replace
 from ottla.model.topic_names import TRANSACTION_STATE
 from ottla.model.transactions import ProducerIdentity, TransactionState
-from ottla.runtime.clock import Clock
 
 TRANSACTION_COMMIT_WAIT_MS: Final = 2_000
 """How long the response to a commit waits for its markers, which usually take milliseconds. Well

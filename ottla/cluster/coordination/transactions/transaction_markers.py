@@ -35,6 +35,9 @@ from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.common.runtime import purgatory
+from ottla.common.runtime.clock import Clock
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
     OttlaError,
@@ -45,10 +48,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import MARKER_COMMIT_TIMEOUT_MS
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.replication.leader import ACKS_ALL
-from ottla.runtime import purgatory
-from ottla.runtime.clock import Clock
 
 type _Commit = "asyncio.Future[purgatory.Outcome | OttlaError]"
 

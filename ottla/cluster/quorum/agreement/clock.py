@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.agreement import AgreedTime, Electorate, agree
 from ottla.model.ids import BrokerId
 from ottla.model.limits import CLOCK_TOLERANCE_MS
 from ottla.model.wording import duration
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 
 CLOCK_WRONG: Final = Event("clock.wrong", Severity.WARNING)
 CLOCKS_DIFFER: Final = Event("clock.in_doubt", Severity.WARNING)
@@ -25,7 +25,7 @@ PRECISION_MS: Final = 1_000
 class ClusterClock:
     """A broker's clock, which follows the confirmed time. Any thread may read :meth:`wall_ms`.
 
-    See :class:`~ottla.runtime.clock.BrokerClock`.
+    See :class:`~ottla.common.runtime.clock.BrokerClock`.
     """
 
     def __init__(self, machine: Clock, agreed: AgreedTime) -> None:

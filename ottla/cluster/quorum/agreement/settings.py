@@ -1,11 +1,11 @@
-"""A broker's static settings, as far as its peers confirm them; see :mod:`ottla.config.keeping`."""
+"""The static settings of a broker that its peers confirm, by the rules of ``keeping.py``."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from ottla.config.keeping import (
+from ottla.common.config.brokers.keeping import (
     DELETING,
     KEEPING_ALL,
     UNCLEAN_ELECTIONS,
@@ -14,9 +14,9 @@ from ottla.config.keeping import (
     uncompared_settings,
     with_defaults,
 )
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.agreement import Electorate
 from ottla.model.ids import BrokerId
-from ottla.runtime.logging import Event, Severity, emit
 
 NOT_CONFIRMED: Final = Event("settings.not_confirmed", Severity.WARNING)
 

@@ -37,6 +37,9 @@ from ottla.cluster.quorum.agreement.views import RecentViews
 from ottla.cluster.quorum.controller.driver import ControllerDriver
 from ottla.cluster.quorum.controller.metadata_positions import MetadataPositions
 from ottla.cluster.quorum.controller.summary import Summary, summarize
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.agreement import BrokerView
 from ottla.controller.requests import FenceBroker
 from ottla.controller.sessions import BrokerSessions
@@ -49,9 +52,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, BrokerEpoch, BrokerId, ControllerEpoch, MetadataOffset
 from ottla.model.image import BrokerImage, ClusterImage
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 SESSION_EXPIRED = Event("controller.session_expired", Severity.WARNING)
 BROKER_LEFT = Event("controller.broker_left")

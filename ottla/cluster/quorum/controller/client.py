@@ -36,7 +36,9 @@ from ottla.cluster.quorum.controller.controller_messages import (
 )
 from ottla.cluster.quorum.controller.driver import ControllerDriver, Served
 from ottla.cluster.quorum.raft.voter_view import VoterView
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.raft.consensus import Role, RoleChanged
 from ottla.controller.requests import (
     AddVoter,
@@ -79,8 +81,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.wording import plural
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.waiting import wait_for_event
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 
 REPEATABLE: Final[frozenset[type]] = frozenset(

@@ -2,7 +2,7 @@
 
 A request means the same on every broker, so the conversion is lossless: for every request,
 ``decode_request(encode_request(request)) == request``. :mod:`ottla.controller.requests` documents
-the requests, and :mod:`ottla.grpc_common.mapping` how their fields map to those of a message.
+the requests, and :mod:`ottla.common.grpc.mapping` how their fields map to those of a message.
 
 The request's type determines the response's, so the response does not repeat it. Errors keep their
 class and message, whether of one part or of the whole request. A response also has the metadata
@@ -19,6 +19,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final, cast, get_args
 
+from ottla.common.grpc.errors import to_message
+from ottla.common.grpc.mapping import Conversion, conversion_of, conversion_to_field
 from ottla.controller.requests import (
     AclResult,
     AdvanceMoves,
@@ -52,8 +54,6 @@ from ottla.controller.requests import (
     TopicResult,
     TypedRequest,
 )
-from ottla.grpc_common.errors import to_message
-from ottla.grpc_common.mapping import Conversion, conversion_of, conversion_to_field
 from ottla.model.errors import InvalidRequestError, OttlaError, UnsupportedVersionError, error_for
 from ottla.model.ids import BrokerId
 from ottla.model.moves import MovesDescription

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.requests import Deletion, RecordDeletions
 from ottla.model.errors import OttlaError
-from ottla.runtime.logging import Event, Severity, emit
 
 RECORD_TIMEOUT_MS: Final = 2_000
 """How long a deletion waits for the controller. A majority elects a new one well within it."""

@@ -17,10 +17,10 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.registration import Membership
 from ottla.cluster.quorum.disk_state import DiskState
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import RetriableError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import LEAVE_TIMEOUT_MS
-from ottla.runtime.waiting import wait_for_event
 
 CHECK_INTERVAL_MS: Final = 5_000
 """A request can fail or arrive late, and fencing clears the announcement."""

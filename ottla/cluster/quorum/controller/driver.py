@@ -45,6 +45,9 @@ from msgspec import Struct
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.migration import Greetings, check_upgrade, may_migrate
 from ottla.cluster.quorum.raft.driver import Proposed
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.logging import Event, emit
 from ottla.controller.controller import Controller
 from ottla.controller.decisions import Decision
 from ottla.controller.raft.consensus import Outcome, Role, RoleChanged
@@ -65,9 +68,6 @@ from ottla.model.ids import (
     MetadataOffset,
 )
 from ottla.model.metadata_levels import LEVEL_MIN
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.logging import Event, emit
 
 MIGRATING: Final = Event("controller.migrating_metadata")
 

@@ -32,14 +32,14 @@ from ottla.cluster.quorum.controller.broker_sessions import (
 )
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.quorum.controller.lease import Lease
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.intervals import until_next_beat_s
+from ottla.common.runtime.logging import Event, emit
 from ottla.controller.agreement import BrokerView
 from ottla.model.delays import Delays
 from ottla.model.errors import RequestTimedOutError, RetriableError
 from ottla.model.ids import BrokerEpoch, BrokerId
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.intervals import until_next_beat_s
-from ottla.runtime.logging import Event, emit
 
 SESSION_OPENED = Event("broker.session_opened")
 SESSION_ENDED = Event("broker.session_ended")

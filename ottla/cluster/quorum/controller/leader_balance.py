@@ -21,14 +21,14 @@ from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.driver import ControllerDriver
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.elections import available_brokers
 from ottla.controller.requests import ElectLeaders
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 LEADERS_BALANCED = Event("controller.leaders_balanced")
 NOT_BALANCED = Event("controller.leaders_not_balanced", Severity.WARNING)

@@ -26,9 +26,9 @@ from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.ids import NO_METADATA, MetadataOffset
-from ottla.runtime.clock import Clock
-from ottla.runtime.waiting import wait_for_event
 
 ENDED_SESSION_MS: Final = 100
 """Less than the grace in which the controller waits for another session."""

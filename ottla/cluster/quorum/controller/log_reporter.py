@@ -15,6 +15,8 @@ from typing import Final, Protocol
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.requests import EarlierEpoch, LogReport, ReportLogs
 from ottla.model.errors import OttlaError
 from ottla.model.ids import (
@@ -31,8 +33,6 @@ from ottla.model.image import BrokerImage, ClusterImage, PartitionImage
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.log_condition import LogCondition, StoppedLog
 from ottla.model.replacing import replace
-from ottla.runtime.clock import Clock
-from ottla.runtime.waiting import wait_for_event
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 

@@ -12,10 +12,10 @@ from typing import Final
 
 from ottla.cluster.quorum.controller.driver import ControllerDriver
 from ottla.cluster.quorum.raft.links import QuorumLinks
+from ottla.common.runtime.logging import Event, emit
 from ottla.controller.requests import ReadmitVoter
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
-from ottla.runtime.logging import Event, emit
 
 VOTER_READMITTED: Final = Event("quorum.voter_readmitted")
 

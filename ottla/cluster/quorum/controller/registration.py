@@ -25,6 +25,7 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.requests import BeginShutdown, RegisterBroker, UnfenceBroker
 from ottla.model.errors import OttlaError, RetriableError, StaleBrokerEpochError
 from ottla.model.ids import (
@@ -36,7 +37,6 @@ from ottla.model.ids import (
 )
 from ottla.model.image import ClusterImage, PartitionImage
 from ottla.model.replacing import replace
-from ottla.runtime.logging import Event, Severity, emit
 
 FENCED = Event("broker.fenced", Severity.WARNING)
 UNFENCED_AGAIN = Event("broker.unfenced")

@@ -14,6 +14,9 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.driver import ControllerDriver
 from ottla.cluster.quorum.controller.move_loop import take_step
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.disk_usage import Disks
 from ottla.controller.mover import Mover
 from ottla.controller.requests import AdvanceMoves, ElectLeaders
@@ -22,9 +25,6 @@ from ottla.model.ids import ControllerEpoch, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.shared_map import changed_keys
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 FILL_STARTED = Event("controller.fill_started")
 GOAL_REACHED = Event("controller.move_goal_reached")

@@ -12,11 +12,11 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.staleness import NoResponse, Standing
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.logging import Event, Severity, emit
 
 NOT_CONFIRMED: Final = Event("access.change_unconfirmed", Severity.WARNING)
 

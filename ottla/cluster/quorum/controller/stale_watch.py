@@ -12,6 +12,7 @@ from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.lease import Lease
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.staleness import (
     SILENT_ROUNDS,
     NoResponse,
@@ -20,7 +21,6 @@ from ottla.controller.staleness import (
     Standing,
 )
 from ottla.model.ids import BrokerId
-from ottla.runtime.logging import Event, Severity, emit
 
 METADATA_STALE: Final = Event("broker.metadata_stale", Severity.WARNING)
 METADATA_NOT_STALE: Final = Event("broker.metadata_no_longer_stale")

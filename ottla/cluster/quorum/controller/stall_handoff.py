@@ -20,8 +20,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 
 from ottla.cluster.quorum.disk_state import DiskState
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import DiskStalledError
-from ottla.runtime.futures import may_go_unretrieved
 
 
 class StallHandoff:

@@ -14,6 +14,8 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
 from ottla.cluster.quorum.controller.driver import ControllerDriver
 from ottla.cluster.quorum.degradation.prober import Prober
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.degradation import Degradation
 from ottla.controller.elections import available_brokers
 from ottla.controller.requests import SetDemotion
@@ -22,8 +24,6 @@ from ottla.model.delays import Delays
 from ottla.model.demotion import DemotionCause
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 
 DEMOTED: Final = Event("controller.broker_demoted", Severity.WARNING)
 REINSTATED: Final = Event("controller.broker_reinstated")

@@ -30,12 +30,12 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.agreement.clock import ClusterClock
 from ottla.cluster.quorum.degradation.meter import DelayMeter
 from ottla.cluster.quorum.disk_state import DiskState
+from ottla.common.metrics.load import ThreadTimes
+from ottla.common.runtime.intervals import until_next_beat_s
 from ottla.controller.suspects import NOTICEABLE_MS
-from ottla.metrics.load import ThreadTimes
 from ottla.model.delays import Delays
 from ottla.model.ids import BrokerId
 from ottla.model.image import BrokerImage
-from ottla.runtime.intervals import until_next_beat_s
 
 TICK_MS: Final = 250
 RARE_INTERVAL_MS: Final = 1_500

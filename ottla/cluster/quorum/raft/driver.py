@@ -35,6 +35,9 @@ from typing import Final, Protocol
 
 from msgspec import Struct, field
 
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.worker import NOTHING, Nothing, Rounds, Worker, WorkerThread
 from ottla.controller.raft.consensus import Consensus, Outcome, RoleChanged
 from ottla.controller.raft.messages import Message, size_bytes
 from ottla.controller.raft.transport import Receiver
@@ -47,9 +50,6 @@ from ottla.model.limits import (
     RAFT_WAITING_BYTES_MAX,
     RAFT_WAITING_MESSAGES_MAX,
 )
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.worker import NOTHING, Nothing, Rounds, Worker, WorkerThread
 
 TICK_INTERVAL_MS: Final = 40
 """The engine's own bound, less than half a heartbeat; a proposal or a message does not wait for it.

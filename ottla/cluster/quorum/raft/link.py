@@ -24,6 +24,7 @@ from typing import Final, Protocol
 from msgspec import Struct
 
 from ottla.cluster.quorum.raft.handshake import Hello
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.controller.raft.messages import Message, size_bytes
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -33,7 +34,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.limits import RAFT_WAITING_BYTES_MAX, RAFT_WAITING_MESSAGES_MAX
-from ottla.runtime.futures import may_go_unretrieved
 
 HANDSHAKE_TIMEOUT_MS: Final = 2_000
 """From the call to the link, connecting included: many round trips, and as long as an election. A

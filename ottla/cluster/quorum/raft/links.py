@@ -56,7 +56,10 @@ from ottla.cluster.quorum.raft.handshake import (
 )
 from ottla.cluster.quorum.raft.link import HANDSHAKE_TIMEOUT_MS, Frames, QuorumLink, shake_hands
 from ottla.cluster.quorum.raft.voter_view import VoterView
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.controller.raft.elections import is_majority
 from ottla.controller.raft.messages import Message, Resigned, VotersCommitted
 from ottla.controller.raft.voters import KnownVoters, VoterSet
@@ -69,9 +72,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId
 from ottla.model.limits import BROKERS_MAX
 from ottla.model.metadata_levels import LATEST_LEVEL
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.waiting import wait_for_event
 
 LINK_MADE: Final = Event("quorum.link_opened")
 LINK_ENDED: Final = Event("quorum.link_closed", Severity.WARNING)

@@ -10,8 +10,8 @@ import asyncio
 from typing import Final
 
 from ottla.cluster.quorum.raft.links import QuorumLinks
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.ids import BrokerId
-from ottla.runtime.waiting import wait_for_event
 
 LOST_CONFIRMED_MS: Final = 300
 """A link that breaks and is made again takes less."""

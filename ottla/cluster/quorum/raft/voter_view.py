@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.raft.voters import KnownVoters, Voter, VoterSet
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace

@@ -46,6 +46,11 @@ from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.maintenance import Maintenance
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import StoreError
+from ottla.common.runtime.scheduler import give_way, paced
 from ottla.controller.requests import AdvanceArchiveStart, ChangeArchive
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import NotLeaderOrFollowerError, OttlaError, StorageError
@@ -53,11 +58,6 @@ from ottla.model.ids import LeaderEpoch, Offset
 from ottla.model.limits import GIB
 from ottla.model.replacing import replace
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import StoreError
-from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.chunks.manifest import PAGE_ENTRIES, chunk_at, first_kept, trimmed
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.compaction.rules import SegmentToCompact

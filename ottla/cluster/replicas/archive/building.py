@@ -8,11 +8,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.scheduler import give_way
 from ottla.model.archive import ARCHIVED_EPOCHS_MAX, Archive, ArchivedEpoch, ArchiveEntry
 from ottla.model.ids import NO_TIMESTAMP_MS, LeaderEpoch, Offset
 from ottla.model.replacing import replace
-from ottla.record.checksum import crc32c
-from ottla.runtime.scheduler import give_way
 from ottla.storage.chunks.manifest import PAGE_ENTRIES, Load, appended, encode_page, trimmed
 from ottla.storage.chunks.names import ObjectNames
 

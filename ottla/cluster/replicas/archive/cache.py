@@ -32,17 +32,17 @@ from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.spare_space import Claim, NoSpareSpaceError
-from ottla.metrics.instruments import Instruments
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.futures import may_go_unretrieved, shield
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import StoreError, StoreUnavailableError
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import CorruptMessageError, OffsetNotAvailableError, StorageError
 from ottla.model.ids import Offset, TopicId
 from ottla.model.limits import MIB
-from ottla.runtime.clock import Clock
-from ottla.runtime.files import FileSystem
-from ottla.runtime.futures import may_go_unretrieved, shield
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import StoreError, StoreUnavailableError
-from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.chunks.manifest import Load
 from ottla.storage.directory.contents import CACHE_DIRECTORY

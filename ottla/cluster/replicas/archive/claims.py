@@ -18,12 +18,12 @@ from typing import Final
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.replicas.archive.objects import IDENTITY, ArchiveObjects
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, emit
+from ottla.common.runtime.objects import StoreError
 from ottla.controller.requests import RenewArchiveClaim
 from ottla.model.archive import ClusterArchive
 from ottla.model.ids import BrokerId
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, emit
-from ottla.runtime.objects import StoreError
 from ottla.storage.chunks.names import claims_directory, identity_name
 
 CONTROLLER_TIMEOUT_MS: Final = 10_000

@@ -32,13 +32,13 @@ from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import ObjectDeniedError, StoreError
+from ottla.common.runtime.scheduler import paced
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicId, TopicPartition
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import ObjectDeniedError, StoreError
-from ottla.runtime.scheduler import paced
 from ottla.storage.chunks.manifest import path_to
 from ottla.storage.chunks.names import (
     KEPT,

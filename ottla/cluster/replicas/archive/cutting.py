@@ -18,15 +18,15 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from ottla.cluster.replicas.archive.survey import Survey
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
+from ottla.common.runtime.files import Buffer, FileSystem
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.objects import ObjectStore
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
-from ottla.record.batch import HEADER_BYTES, BatchHeader, read_header, sound_prefix
-from ottla.runtime.files import Buffer, FileSystem
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.objects import ObjectStore
 from ottla.storage.chunks.batches import first_record_ms
 from ottla.storage.chunks.chunk import Chunk, StoredFile
 from ottla.storage.chunks.names import ObjectNames

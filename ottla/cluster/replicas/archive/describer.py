@@ -26,17 +26,17 @@ from ottla.cluster.replicas.archive.describing import (
     topic_lines,
 )
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import ObjectDeniedError, ObjectMissingError, StoreError
+from ottla.common.runtime.scheduler import paced
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
 from ottla.model.image import ClusterImage
 from ottla.model.registry import Registry
 from ottla.model.replacing import replace
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import ObjectDeniedError, ObjectMissingError, StoreError
-from ottla.runtime.scheduler import paced
-from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks.description import (
     ERASURES,
     SCHEMAS,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from ottla.config.topic_settings import (
+from ottla.common.config.topic_settings import (
     TOPIC_SETTINGS,
     effective_value,
     foreign_setting,

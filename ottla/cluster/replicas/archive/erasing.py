@@ -32,16 +32,16 @@ from ottla.cluster.replicas.archive.owner import key_of
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import StoreError
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
 from ottla.model.wording import named
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import StoreError
 from ottla.storage.chunks import manifest
 from ottla.storage.chunks.names import KEPT, ObjectNames, is_placeholder, parse_name
 

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from ottla.cluster.api.erasure_index import PartitionKey
 from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
+from ottla.common.runtime.cache import Cache
 from ottla.model.archive import ArchiveEntry
-from ottla.runtime.cache import Cache
 
 FAILURES_PER_PARTITION_MAX: Final = 16
 FAILED_PARTITIONS_MAX: Final = 1_000

@@ -11,11 +11,11 @@ from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.erasing import ArchiveErasing
 from ottla.cluster.replicas.archive.owner import ArchivedPartition, key_of
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.objects import StoreError
+from ottla.common.runtime.scheduler import paced
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.erasures import Erasure, Holding
 from ottla.model.ids import TopicId
-from ottla.runtime.objects import StoreError
-from ottla.runtime.scheduler import paced
 from ottla.storage.chunks.names import topic_in
 from ottla.storage.uuid_text import uuid_to_text
 

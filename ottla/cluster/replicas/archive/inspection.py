@@ -12,12 +12,12 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, DamagedObjectError, Survey
+from ottla.common.runtime.cache import Cache
+from ottla.common.runtime.objects import ObjectDeniedError, StoreError
+from ottla.common.runtime.scheduler import give_way
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
 from ottla.model.replacing import replace
-from ottla.runtime.cache import Cache
-from ottla.runtime.objects import ObjectDeniedError, StoreError
-from ottla.runtime.scheduler import give_way
 from ottla.storage.chunks.manifest import decode_page
 from ottla.storage.chunks.names import is_placeholder
 

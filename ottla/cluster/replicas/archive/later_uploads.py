@@ -15,9 +15,9 @@ from ottla.cluster.replicas.archive.claims import Claims
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.archive import Archive
 from ottla.model.ids import TopicId
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.chunks.names import KEPT, attempt_of, topic_in
 
 UPLOADS_KEPT: Final = Event("archive.later_uploads_kept", Severity.WARNING)

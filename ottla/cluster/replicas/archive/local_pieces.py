@@ -8,10 +8,10 @@ from concurrent.futures import Executor
 
 from ottla.cluster.replicas.archive.cutting import READ_BYTES, aborted_in
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.record.batch import RecordBatch
 from ottla.model.archive_repair import Piece
 from ottla.model.errors import CorruptMessageError, OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset
-from ottla.record.batch import RecordBatch
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.pieces import piece_of
 from ottla.storage.compaction.aborted import AbortedTransactions

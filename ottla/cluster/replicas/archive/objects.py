@@ -15,19 +15,19 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.archive.owner import ArchivedPartition
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS, Survey
-from ottla.config.archive_settings import ARCHIVE_LOCATION
-from ottla.model.archive import Archive, ArchiveEntry
-from ottla.runtime.cache import ExpiringCache
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import may_go_unretrieved, shield
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.objects import (
+from ottla.common.config.brokers.archive_settings import ARCHIVE_LOCATION
+from ottla.common.runtime.cache import ExpiringCache
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import may_go_unretrieved, shield
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.objects import (
     ObjectDeniedError,
     ObjectMissingError,
     ObjectStore,
     StoreError,
     StoreRejectedError,
 )
+from ottla.model.archive import Archive, ArchiveEntry
 from ottla.storage.chunks.manifest import Load, decode_page, path_to
 from ottla.storage.chunks.names import claims_directory, directory_of, identity_name
 

@@ -11,9 +11,9 @@ import msgspec
 
 from ottla.cluster.replicas.archive.cutting import Job
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
+from ottla.common.runtime.child_process import ChildProcess
+from ottla.common.runtime.idle_class import StarvedError
 from ottla.model.archive import ArchiveEntry
-from ottla.runtime.child_process import ChildProcess
-from ottla.runtime.idle_class import StarvedError
 
 UPLOAD_STALL_MS: Final = 300_000
 """A process that finishes no chunk for so long is killed. Its calls to the store expire earlier."""

@@ -31,13 +31,13 @@ from ottla.cluster.replicas.archive.cache import (
     too_many_downloads,
 )
 from ottla.cluster.replicas.archive.owner import key_of
+from ottla.common.runtime.cache import ExpiringCache
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import shield
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.archive import Archive, ArchiveEntry
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.limits import MIB
-from ottla.runtime.cache import ExpiringCache
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import shield
-from ottla.runtime.waiting import wait_for_event
 from ottla.storage.chunks import manifest
 from ottla.storage.chunks.copy import ChunkCopy
 from ottla.storage.segment.reader import LogRead

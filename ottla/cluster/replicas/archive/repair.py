@@ -15,7 +15,10 @@ from functools import partial
 from ottla.cluster.replicas.archive.building import Replacements, empty_chunk
 from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import matches
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.record.batch import crc_matches
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.scheduler import in_slices, paced
 from ottla.model.archive import ArchiveEntry
 from ottla.model.archive_repair import (
     FROM_REPLICA,
@@ -28,9 +31,6 @@ from ottla.model.archive_repair import (
 )
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
-from ottla.record.batch import crc_matches
-from ottla.runtime.files import Buffer
-from ottla.runtime.scheduler import in_slices, paced
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.candidates import examine
 from ottla.storage.chunks.names import (

@@ -22,12 +22,12 @@ from ottla.cluster.replicas.archive.repair import Repair
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.archive import ArchiveEntry
 from ottla.model.archive_repair import FROM_STORE, ArchiveCheck, ArchiveFault, ArchiveReport
 from ottla.model.errors import OttlaError
 from ottla.model.replacing import replace
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.chunks.names import KEPT, identity_name
 
 DELAYS_PER_CHECK: Final = 12

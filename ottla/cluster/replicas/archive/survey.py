@@ -13,19 +13,19 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
-from ottla.model.ids import Offset
-from ottla.model.limits import KIB
-from ottla.model.replacing import replace
-from ottla.record.checksum import crc32c
-from ottla.runtime.objects import (
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.objects import (
     ObjectDeniedError,
     ObjectMissingError,
     ObjectStore,
     StoreError,
     StoreUnavailableError,
 )
-from ottla.runtime.scheduler import in_slices, paced
+from ottla.common.runtime.scheduler import in_slices, paced
+from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry
+from ottla.model.ids import Offset
+from ottla.model.limits import KIB
+from ottla.model.replacing import replace
 from ottla.storage.chunks import names
 from ottla.storage.chunks.candidates import Candidate, examine
 from ottla.storage.chunks.manifest import PAGE_ENTRIES, decode_page, encode_page, plausible_page

@@ -19,12 +19,12 @@ import msgspec
 from ottla.cluster.replicas.archive.cutting import Job, upload
 from ottla.cluster.replicas.archive.survey import OBJECT_FAULTS
 from ottla.cluster.replicas.compaction.worker import OrphanedError, ReadThrottle
+from ottla.common.runtime.idle_class import enter_idle_class
+from ottla.common.runtime.objects import ObjectStore, StoreError
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.stores import open_store
 from ottla.model.archive import ArchiveEntry
 from ottla.model.errors import OttlaError
-from ottla.runtime.idle_class import enter_idle_class
-from ottla.runtime.objects import ObjectStore, StoreError
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.stores import open_store
 
 GIVE_WAY: Final = "--give-way"
 

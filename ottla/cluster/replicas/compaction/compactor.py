@@ -53,15 +53,15 @@ from ottla.cluster.replicas.compaction.swaps import LogChangedError, SegmentSwap
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.config.compaction_settings import CompactorConfig
-from ottla.metrics.instruments import Instruments
+from ottla.common.config.brokers.compaction_settings import CompactorConfig
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.files import FileSystem
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.compaction_note import read_compacted_to, write_compacted_to
 from ottla.storage.log.compaction_plan import (

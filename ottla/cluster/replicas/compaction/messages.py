@@ -23,7 +23,7 @@ from typing import Any, Final, get_args
 
 from msgspec import Struct, convert, to_builtins
 
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
 from ottla.storage.compaction.rules import (
     CompactedTo,
     CompactionRules,

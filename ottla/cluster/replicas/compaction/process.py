@@ -26,9 +26,9 @@ from ottla.cluster.replicas.compaction.messages import (
     decode_report,
     encode_job,
 )
+from ottla.common.runtime.child_process import ChildProcess
+from ottla.common.runtime.idle_class import StarvedError
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
-from ottla.runtime.child_process import ChildProcess
-from ottla.runtime.idle_class import StarvedError
 from ottla.storage.compaction.space import AskForSpace, SpaceRequest, unlimited
 
 COMPACTION_STALL_MS: Final = 600_000

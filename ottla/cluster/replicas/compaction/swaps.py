@@ -13,8 +13,8 @@ from ottla.cluster.replicas.compaction.messages import Group
 from ottla.cluster.replicas.compaction.space import JobSpace
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.clock import BrokerClock
 from ottla.model.errors import TransientStorageError
-from ottla.runtime.clock import BrokerClock
 from ottla.storage.compaction.segment_writer import remove_unfinished
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.removal import RemovedSegments

@@ -2,8 +2,8 @@
 
 Examining every record is CPU-bound, and inside the broker it would take the interpreter away from
 all other tasks. A separate process avoids that; it reads no faster than its jobs allow, and runs at
-the lowest priority (:mod:`ottla.runtime.idle_class`). The process changes no file of a log, so it
-can be killed at any time.
+the lowest priority (:mod:`ottla.common.runtime.idle_class`). The process changes no file of a log,
+so it can be killed at any time.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ from ottla.cluster.replicas.compaction.messages import (
     decode_job,
     encode_report,
 )
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.idle_class import enter_idle_class
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.limits import MIB
-from ottla.runtime.files import FileSystem
-from ottla.runtime.idle_class import enter_idle_class
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.compaction import Compaction
 from ottla.storage.compaction.erasing import erase, has_match
 from ottla.storage.compaction.rewriter import SegmentRewriter

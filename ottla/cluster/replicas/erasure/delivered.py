@@ -16,9 +16,9 @@ from ottla.cluster.api.erasure_index import ErasureIndex, Reach
 from ottla.cluster.replicas.compaction.compactor import Compactor
 from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.runtime.clock import BrokerClock
 from ottla.model.limits import SCHEDULED_DELIVERY_TIMEOUT_MS
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.runtime.clock import BrokerClock
 
 SETTLE_MS: Final = SCHEDULED_DELIVERY_TIMEOUT_MS + 5_000
 """By then, a delivery that began before the erasure has its tombstone, or will be repeated."""

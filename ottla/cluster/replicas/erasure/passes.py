@@ -32,11 +32,11 @@ from ottla.cluster.replicas.erasure.progress import (
     unapplied_in,
 )
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.runtime.logging import Event, emit
 from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import OttlaError, StorageError
 from ottla.model.replacing import replace
-from ottla.runtime.logging import Event, emit
 from ottla.storage.compaction.rules import SegmentToCompact
 from ottla.storage.io_errors import storage_error
 from ottla.storage.log.erasure_note import ErasedTo

@@ -24,6 +24,9 @@ from ottla.cluster.replicas.erasure.passes import ErasurePasses, PassFailedError
 from ottla.cluster.replicas.erasure.progress import Unfinished, first_unfinished, reached_end
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.erasures import Erasure, Holding
 from ottla.model.errors import StorageError
@@ -31,9 +34,6 @@ from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.limits import CHUNK_KEPT_MS
 from ottla.model.replacing import replace
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 
 ERASURE_RETRY_MS: Final = 10_000
 """The pause after a failure, such as a full disk. A retry reads up to the same segment again."""

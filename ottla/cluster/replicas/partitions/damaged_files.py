@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from ottla.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.logging import Event, Severity, emit
 
 READ_FAILED: Final = Event("storage.read_failed", Severity.ERROR)
 

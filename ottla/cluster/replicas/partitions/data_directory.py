@@ -36,13 +36,13 @@ from ottla.cluster.replicas.partitions.spare_space import (
     SpareSpace,
     kept_bytes,
 )
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.administration import CompactionProgress
 from ottla.model.errors import DiskFullError, DiskStalledError, StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.logging import Event, Severity, emit
 
 DISK_RESERVE_SHARE: Final = 10
 """The disk reserve is at most 1/N of the disk, regardless of ``log.disk.reserve.bytes``, so that a

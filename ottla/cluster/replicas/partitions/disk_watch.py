@@ -19,8 +19,8 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.intervals import until_next_beat_s
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.intervals import until_next_beat_s
 
 CHECKS_PER_TIMEOUT: Final = 20
 """A stall is detected at most a twentieth of the timeout late."""

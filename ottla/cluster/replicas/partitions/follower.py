@@ -41,6 +41,10 @@ from ottla.cluster.replicas.partitions.truncation import PlannedTruncation
 from ottla.cluster.replicas.rounds.deferral import FollowerRounds
 from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.common.record.batch import DELETE_HORIZON_BIT, RecordBatch, split_batches
+from ottla.common.record.rewriting import has_removal_mark
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.errors import (
     CorruptMessageError,
@@ -52,8 +56,6 @@ from ottla.model.errors import (
 from ottla.model.ids import NO_LEADER_EPOCH, BrokerId, LeaderEpoch, Offset, TopicId
 from ottla.model.limits import BATCH_BYTES_MAX, FOLLOWER_CACHED_BYTES
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from ottla.record.batch import DELETE_HORIZON_BIT, RecordBatch, split_batches
-from ottla.record.rewriting import has_removal_mark
 from ottla.replication.follower import (
     Acknowledge,
     AdvanceHighWatermark,
@@ -73,8 +75,6 @@ from ottla.replication.follower import (
 )
 from ottla.replication.loss_risk import LossRisk, loss_risk
 from ottla.replication.removals import RemovalGuard
-from ottla.runtime.files import Buffer
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.journal.entries import Part
 from ottla.storage.log.arrivals import Mark
 from ottla.storage.log.log import PartitionLog

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.erasing.decoding import ContentDecoder
+from ottla.common.erasing.decoding import ContentDecoder
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.erasures import Erasure, Holding
 from ottla.storage.directory.kept_directories import KeptDirectories

@@ -14,15 +14,15 @@ from typing import Final, NamedTuple
 
 from ottla.cluster.replicas.partitions.lookups import count_archived, leader_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.runtime.cache import ExpiringCache
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import shield
+from ottla.common.runtime.scheduler import paced
 from ottla.model.ages import age_seconds
 from ottla.model.errors import OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX, LAG_READING_MAX_MS
 from ottla.model.log_history import first_divergence, history_up_to, leader_history
-from ottla.runtime.cache import ExpiringCache
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import shield
-from ottla.runtime.scheduler import paced
 from ottla.storage.log.counting import RecordCount
 from ottla.storage.log.log import PartitionLog
 

@@ -46,13 +46,13 @@ from ottla.cluster.replicas.partitions.reclaiming import Reclaimer
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.settings import key_sweep_ms
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.file_errors import passes
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import DISK_GROWTH_INTERVAL_MS, MIB, RESTART_POINT_BYTES
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.file_errors import passes
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.log_removals import Removal
 from ottla.storage.log.removal import RemovedSegments

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.log_condition import LogCondition
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.salvage import total

@@ -41,7 +41,11 @@ from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.replicas.partitions.shared import SharedParts
 from ottla.cluster.replicas.partitions.truncation import PlannedTruncation
 from ottla.cluster.replicas.rounds.part import SendProgress
-from ottla.metrics.instruments import TopicInstruments
+from ottla.common.metrics.instruments import TopicInstruments
+from ottla.common.record.batch import BASE_BYTES, RecordBatch
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.futures import shield
+from ottla.common.runtime.weak_calls import weakly
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.archive import Archive
 from ottla.model.errors import (
@@ -58,7 +62,6 @@ from ottla.model.image import PartitionImage
 from ottla.model.mirroring import MirrorStatus
 from ottla.model.replica_health import lagging_replicas, required_replicas
 from ottla.model.topic_names import RESULTS_SUFFIX
-from ottla.record.batch import BASE_BYTES, RecordBatch
 from ottla.replication import follower
 from ottla.replication.leader import (
     AdvanceHighWatermark,
@@ -80,9 +83,6 @@ from ottla.replication.leader import (
     Tick,
 )
 from ottla.replication.removals import RemovalGuard
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.futures import shield
-from ottla.runtime.weak_calls import weakly
 from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.segment.damage import DamagedLogError

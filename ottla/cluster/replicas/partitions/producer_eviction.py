@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from typing import Final
 
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.metrics.producers import ProducerMeter
+from ottla.common.metrics.producers import ProducerMeter
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.intervals import until_next_beat_s
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import Work, paced
 from ottla.model.ids import TopicPartition
-from ottla.runtime.clock import Clock
-from ottla.runtime.intervals import until_next_beat_s
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import Work, paced
 from ottla.storage.log.producer_budget import LogProducers, ProducerBudget
 
 EVICTION_INTERVAL_MS: Final = 1_000

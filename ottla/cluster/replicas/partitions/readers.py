@@ -25,12 +25,12 @@ from heapq import heapify, heappop, heappush
 from itertools import count
 from typing import Any, Final
 
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import WAITERS_MAX
-from ottla.runtime.clock import Clock
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.memory import memory_budget
 from ottla.storage.log.log import PartitionLog
 
 _ENDED_WAITS_MIN: Final = 64

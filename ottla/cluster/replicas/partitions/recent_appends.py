@@ -16,9 +16,9 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.batch import RecordBatch, restamped
+from ottla.common.runtime.files import Buffer
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, MIB
-from ottla.record.batch import RecordBatch, restamped
-from ottla.runtime.files import Buffer
 
 RECENT_APPENDS_BYTES_MAX: Final = 32 * MIB
 """Recently appended bytes of all partitions that are kept in memory for followers: as much as one

@@ -35,14 +35,14 @@ from ottla.cluster.replicas.partitions.data_directory import DISK_RESERVE_SHARE,
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.replicas.partitions.spare_space import NEARLY_FULL_RESERVES
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.controller.disk_usage import DiskUsage
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import BrokerImage
 from ottla.model.limits import KIB, MIB
 from ottla.model.replacing import replace
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.log.removal import RemovedSegments
 from ottla.storage.log.splitting import FirstSegment, Split, measure_first_segment
 from ottla.storage.log_config import LogConfig

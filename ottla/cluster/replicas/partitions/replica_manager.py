@@ -66,7 +66,9 @@ from ottla.cluster.replicas.partitions.settings import (
     TopicSettingsCache,
 )
 from ottla.cluster.replicas.partitions.size_limits import SizeLimits
-from ottla.metrics.instruments import Instruments
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import SLICE_S, Work, paced
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
@@ -82,8 +84,6 @@ from ottla.model.log_condition import StoppedLog
 from ottla.model.shared_map import removed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.replication.leader import IsrMember
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import SLICE_S, Work, paced
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog

@@ -7,13 +7,13 @@ from typing import Final, NamedTuple, cast
 
 from msgspec import Struct
 
-from ottla.config.archive_settings import ARCHIVE_LOCATION
-from ottla.config.keeping import UNCOMPARED
-from ottla.config.mirroring import mirror_source, read_only_error
-from ottla.config.protection import is_protected
-from ottla.config.resolved_settings import TopicSettings, resolve_topic_settings
-from ottla.config.topic_setting import split_list
-from ottla.config.topic_settings import (
+from ottla.common.config.brokers.archive_settings import ARCHIVE_LOCATION
+from ottla.common.config.brokers.keeping import UNCOMPARED
+from ottla.common.config.mirroring import mirror_source, read_only_error
+from ottla.common.config.protection import is_protected
+from ottla.common.config.resolved_settings import TopicSettings, resolve_topic_settings
+from ottla.common.config.topic_setting import split_list
+from ottla.common.config.topic_settings import (
     MAX_TOPIC_BYTES,
     SCHEMA_ID_REQUIRED,
     TOPIC_SETTINGS,
@@ -22,16 +22,16 @@ from ottla.config.topic_settings import (
     key_ttl_ms,
     replaced_ids,
 )
+from ottla.common.record.batch import TimestampType
+from ottla.common.record.compression import Codec
+from ottla.common.record.validation import AppendRules, RecordCheck
+from ottla.common.schemas.required_ids import RequiredIds
 from ottla.model.errors import LeaderNotAvailableError, OttlaError, PolicyViolationError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.limits import BATCH_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import TimestampType
-from ottla.record.compression import Codec
-from ottla.record.validation import AppendRules, RecordCheck
-from ottla.schemas.required_ids import RequiredIds
 from ottla.storage.log_config import CompactionConfig, LogConfig
 
 KEY_SWEEP_MIN_MS: Final = 10_000
@@ -89,7 +89,7 @@ class PartitionSettings(Struct, frozen=True, kw_only=True):
     """Whether producers must retry, because a restore replaces the topic."""
     mirror_source: str = ""
     """The source of a mirror's copy. If it is not empty, only a mirror writes; see
-    :mod:`ottla.config.mirroring`."""
+    :mod:`ottla.common.config.mirroring`."""
     restricts_writers: bool = False
     """Whether any of these three applies; see :func:`rejected_write`."""
     is_protected: bool = False

@@ -9,10 +9,10 @@ from ottla.cluster.replicas.partitions.log_starts import LogStarts
 from ottla.cluster.replicas.partitions.readers import Readers
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.purgatory import Purgatory
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
-from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Purgatory
 
 
 class Waiters(Struct, frozen=True):

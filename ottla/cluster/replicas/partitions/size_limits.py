@@ -26,8 +26,11 @@ from typing import Final, NamedTuple, Protocol
 
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.partition import Partition
-from ottla.config.share_settings import keeps_unfinished
-from ottla.config.topic_settings import MAX_TOPIC_BYTES
+from ottla.common.config.brokers.share_settings import keeps_unfinished
+from ottla.common.config.topic_settings import MAX_TOPIC_BYTES
+from ottla.common.record.batch import RecordBatch
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.model.administration import SizeLimitStatus
 from ottla.model.errors import (
     OttlaError,
@@ -38,9 +41,6 @@ from ottla.model.errors import (
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import KIB
 from ottla.model.wording import as_size
-from ottla.record.batch import RecordBatch
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 from ottla.storage.log.counting import position_in
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.lookups import reading_failed

@@ -24,11 +24,11 @@ from msgspec import Struct
 
 from ottla.cluster.replicas.partitions.spare_space import SpareSpace
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
 from ottla.model.producers import EncodedProducers
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.directory.kept_records import awaited_commits, size_to_keep
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.directory.partition_directories import truncated_directory, uncommitted_directory

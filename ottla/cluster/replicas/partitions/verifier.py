@@ -15,12 +15,12 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.model.errors import OffsetOutOfRangeError, StorageError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import MIB
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 from ottla.storage.segment.damage import DamagedLogError
 
 NOT_VERIFIED: Final = Event("replica.not_verified", Severity.WARNING)

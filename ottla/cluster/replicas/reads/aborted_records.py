@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from ottla.record.batch import split_batches
+from ottla.common.record.batch import split_batches
 from ottla.storage.segment.transaction_index import AbortedTransaction
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.runtime.scheduler import Work, turn
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.runtime.scheduler import Work, turn
 from ottla.storage.segment.reader import LogRead
 
 

@@ -21,11 +21,11 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB, READ_AHEAD_BYTES_MIN
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.storage.segment.reader import LogRead
 
 READ_AHEAD_BYTES_MAX: Final = 32 * MIB

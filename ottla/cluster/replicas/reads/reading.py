@@ -47,6 +47,11 @@ from ottla.cluster.replicas.reads.aborted_records import without_aborted
 from ottla.cluster.replicas.reads.brief_reads import completed
 from ottla.cluster.replicas.reads.read_ahead import ReadAhead
 from ottla.cluster.replicas.replication.divergence import epoch_divergence
+from ottla.common.record.batch import HEADER_BYTES, without_inner_empty_batches
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.scheduler import give_way
+from ottla.common.runtime.sharing import Recent
 from ottla.model.errors import (
     FencedLeaderEpochError,
     InvalidRequestError,
@@ -63,11 +68,6 @@ from ottla.model.limits import (
     READ_AHEAD_BYTES_MIN,
 )
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, without_inner_empty_batches
-from ottla.runtime.files import Buffer
-from ottla.runtime.response_memory import Reservation
-from ottla.runtime.scheduler import give_way
-from ottla.runtime.sharing import Recent
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead

@@ -9,11 +9,11 @@ from typing import Final
 
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.replication.follower_stream import FollowerStream
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import BrokerId
 from ottla.replication.confirmation import is_confirmed
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.futures import may_go_unretrieved
 
 REVIEW_INTERVAL_MS: Final = 100
 """How soon waiting reads see a change that comes with neither a message nor an image, such as a

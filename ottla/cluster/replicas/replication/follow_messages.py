@@ -22,10 +22,12 @@ from msgspec.structs import astuple
 from ottla.cluster.replicas.partitions.recent_appends import ScatteredBytes
 from ottla.cluster.replicas.partitions.sent import Sent
 from ottla.cluster.replicas.rounds.messages import WITH_LENGTH, bytes_field
+from ottla.common.runtime.files import Buffer
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.varint import read_uvarint
 from ottla.model.errors import CorruptMessageError, InvalidRequestError
 from ottla.model.ids import Offset
 from ottla.replication.follower import Acknowledge
-from ottla.runtime.files import Buffer
 from ottla.storage.log.arrivals import Mark
 from ottla.v1.replication_pb2 import (
     FollowedArrivals,
@@ -34,8 +36,6 @@ from ottla.v1.replication_pb2 import (
     FollowRequest,
     FollowResponse,
 )
-from ottla.wire.malformed import MalformedError
-from ottla.wire.varint import read_uvarint
 
 _SENT: Final = Struct("<IIqqqqqI")
 ACKNOWLEDGEMENT: Final = Struct("<IIqq")

@@ -37,14 +37,14 @@ from ottla.cluster.replicas.replication.send_queue import SendQueue
 from ottla.cluster.replicas.replication.throttle import ByteRate
 from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.replicas.rounds.sent import SentRounds
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, paced
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import LeaderEpoch, Offset, TopicId
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.confirmation import Probes
 from ottla.replication.leader import IsrMember
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, paced
 from ottla.v1.replication_pb2 import (
     DivergingEpoch,
     FollowedPartition,

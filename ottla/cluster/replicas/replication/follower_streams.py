@@ -25,6 +25,7 @@ from ottla.cluster.replicas.replication.follow_messages import decode_request
 from ottla.cluster.replicas.replication.follower_stream import FollowerStream
 from ottla.cluster.replicas.replication.throttle import ByteRate
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.clock import Clock
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentClusterIdError,
@@ -38,7 +39,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
-from ottla.runtime.clock import Clock
 from ottla.v1.replication_pb2 import FollowerIdentity
 
 IDENTITY_WAIT_MS: Final = 1_000

@@ -43,6 +43,11 @@ from ottla.cluster.replicas.rounds.incoming import ReceivedRound
 from ottla.cluster.replicas.rounds.messages import decode_round, is_round
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.intervals import until_next_beat_s
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.administration import LinkFailure
 from ottla.model.errors import OffsetOutOfRangeError, OttlaError, StorageError, error_for
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset
@@ -55,11 +60,6 @@ from ottla.replication.follower import (
     LinkClosed,
     LinkOpened,
 )
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.intervals import until_next_beat_s
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.v1.replication_pb2 import (
     FollowedPartition,
     FollowerIdentity,

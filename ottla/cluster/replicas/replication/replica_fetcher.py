@@ -32,14 +32,14 @@ from ottla.cluster.replicas.replication.index_report import IndexReport
 from ottla.cluster.replicas.replication.leader_link import FollowLink
 from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.cluster.replicas.rounds.rounds import Rounds
-from ottla.config.addresses import Address
-from ottla.config.listeners import REPLICATION_NAMES
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.listeners import REPLICATION_NAMES
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.futures import may_go_unretrieved
 from ottla.model.administration import LinkFailure
 from ottla.model.ids import BrokerEpoch, BrokerId
 from ottla.model.image import BrokerImage, ClusterImage
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, FOLLOWER_CACHED_BYTES
-from ottla.runtime.clock import Clock
-from ottla.runtime.futures import may_go_unretrieved
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log.removal import RemovedSegments

@@ -23,11 +23,11 @@ from ottla.cluster.replicas.replication.follow_messages import Response
 from ottla.cluster.replicas.rounds.part import RoundPart
 from ottla.cluster.replicas.rounds.pending import Pending
 from ottla.cluster.replicas.rounds.sent import SentRounds
+from ottla.common.record.batch import read_header
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import NO_OFFSET, BrokerId, LeaderEpoch, Offset
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, ORDINARY_REQUEST_BYTES
 from ottla.model.replacing import replace
-from ottla.record.batch import read_header
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.segment.damage import DamagedLogError

@@ -45,6 +45,8 @@ from ottla.cluster.replicas.replication.follow_messages import Response
 from ottla.cluster.replicas.replication.send_progress import Read, SendProgress
 from ottla.cluster.replicas.replication.throttle import ByteRate
 from ottla.cluster.replicas.rounds.pending import Pending
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.errors import InvalidRequestError, OttlaError
 from ottla.model.limits import (
     FETCH_CREDIT_BYTES_MAX,
@@ -52,8 +54,6 @@ from ottla.model.limits import (
     KIB,
     LOGS_PER_DIRECTORY_MAX,
 )
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, running_scheduler
 from ottla.storage.segment.reader import LogRead
 from ottla.v1.replication_pb2 import FollowedPartition
 

@@ -26,12 +26,12 @@ from collections import defaultdict, deque
 from operator import itemgetter
 from typing import Final
 
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.purgatory import Done, Outcome
 from ottla.model.errors import OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import WAITERS_MAX
-from ottla.runtime.clock import Clock
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.purgatory import Done, Outcome
 
 type _Waiter = tuple[int, int, Done]
 """End offset, deadline and callback."""

@@ -30,8 +30,8 @@ from ottla.cluster.replicas.rounds.deferral import FollowerRounds
 from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.cluster.replicas.rounds.messages import RoundRow
 from ottla.cluster.replicas.rounds.write_behind import WRITE_BEHIND_BYTES, WriteBehind
+from ottla.common.runtime.files import Buffer
 from ottla.model.ids import Offset
-from ottla.runtime.files import Buffer
 from ottla.storage.journal.entries import Part, parts_in
 
 UNAPPLIED_BYTES_MAX: Final = 4 * WRITE_BEHIND_BYTES

@@ -12,9 +12,9 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.replicas.rounds.cycle import JournalFull, WriteFailed, WriteOutcome, Written
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.scheduler import running_scheduler
-from ottla.runtime.worker import Nothing, Rounds, Worker
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.scheduler import running_scheduler
+from ottla.common.runtime.worker import Nothing, Rounds, Worker
 from ottla.storage.io_errors import storage_error
 from ottla.storage.journal.journal import Journal
 

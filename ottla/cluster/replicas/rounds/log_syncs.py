@@ -34,11 +34,11 @@ from itertools import islice
 from queue import SimpleQueue
 from typing import Final, NamedTuple, Protocol
 
-from ottla.metrics.instruments import Instruments
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.worker import Nothing, Rounds, Worker, WorkerThread
 from ottla.model.errors import StorageError
 from ottla.model.ids import Offset
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.worker import Nothing, Rounds, Worker, WorkerThread
 
 REQUESTS_PER_ROUND_MAX: Final = 1_000
 """A round ends here even if more wait, so that the first of them get their results."""

@@ -10,13 +10,13 @@ from struct import Struct
 from struct import error as StructError  # noqa: N812
 from typing import Final
 
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.files import Buffer
+from ottla.common.wire.malformed import MalformedError
+from ottla.common.wire.varint import put_uvarint, read_uvarint
 from ottla.model.errors import CorruptMessageError
 from ottla.model.ids import Offset
-from ottla.record.checksum import crc32c
-from ottla.runtime.files import Buffer
 from ottla.v1.replication_pb2 import FollowResponse
-from ottla.wire.malformed import MalformedError
-from ottla.wire.varint import put_uvarint, read_uvarint
 
 ROUND_ROW: Final = Struct("<IIq")
 """Handle, generation, high watermark."""

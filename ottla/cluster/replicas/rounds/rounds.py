@@ -52,14 +52,14 @@ from ottla.cluster.replicas.rounds.outgoing import OutgoingRounds
 from ottla.cluster.replicas.rounds.overlap import RoundOverlap
 from ottla.cluster.replicas.rounds.part import Partition, RoundPart
 from ottla.cluster.replicas.rounds.sent import SentRounds
-from ottla.metrics.instruments import Instruments
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, running_scheduler
+from ottla.common.runtime.worker import Worker, WorkerThread
 from ottla.model.ids import BrokerId, Offset
 from ottla.model.limits import MIB
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.files import Buffer
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, running_scheduler
-from ottla.runtime.worker import Worker, WorkerThread
 from ottla.storage.journal.journal import Journal
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.tail import HeldBatches

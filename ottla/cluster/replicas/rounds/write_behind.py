@@ -12,9 +12,9 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from ottla.common.runtime.scheduler import Work, paced
 from ottla.model.errors import StorageError, TransientStorageError
 from ottla.model.limits import MIB, WRITE_BEHIND_INTERVAL_MS
-from ottla.runtime.scheduler import Work, paced
 from ottla.storage.log.log import PartitionLog
 
 WRITE_BEHIND_BYTES: Final = 4 * MIB

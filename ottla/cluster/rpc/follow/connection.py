@@ -16,9 +16,9 @@ from typing import Final, NamedTuple, cast
 
 from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
 from ottla.cluster.rpc.follow.framing import Framing, FramingError, Headers
+from ottla.common.runtime.hpack_logs import hide_headers_from_log
+from ottla.common.runtime.intervals import until_next_beat_s
 from ottla.model.limits import KIB
-from ottla.runtime.hpack_logs import hide_headers_from_log
-from ottla.runtime.intervals import until_next_beat_s
 
 METHOD: Final = "/ottla.v1.Replication/Follow"
 LEADER_HEADER: Final = "ottla-broker-id"

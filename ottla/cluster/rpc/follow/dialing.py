@@ -38,16 +38,16 @@ from ottla.cluster.rpc.channels import (
 from ottla.cluster.rpc.follow.connection import LEADER_HEADER, METHOD, Connection, Patience
 from ottla.cluster.rpc.follow.framing import CONTENT_TYPE, Framing
 from ottla.cluster.rpc.signing import Sign
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.backoff import Backoff, backoff_delay_ms
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.security.broker_secret import PROOF_HEADER
+from ottla.common.security.certificate_files import Current
+from ottla.common.security.tls_reads import ExactReads
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, REQUEST_BYTES_MAX
-from ottla.runtime.backoff import Backoff, backoff_delay_ms
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.security.broker_secret import PROOF_HEADER
-from ottla.security.certificate_files import Current
-from ottla.security.tls_reads import ExactReads
 
 PORT_UNREACHABLE: Final = Event("replication.port_unreachable", Severity.WARNING)
 LEADER_UNREACHABLE: Final = Event("replication.leader_unreachable", Severity.WARNING)

@@ -22,8 +22,16 @@ from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.rpc.follow.connection import LEADER_HEADER, METHOD, Connection, Patience
 from ottla.cluster.rpc.follow.framing import CONTENT_TYPE, Framing, Headers
 from ottla.cluster.rpc.guard import Authentication, BrokerGuard
-from ottla.grpc_common.errors import Status, incident, status_of
-from ottla.grpc_common.streams import WRITE_ENDS_MS
+from ottla.common.grpc.errors import Status, incident, status_of
+from ottla.common.grpc.streams import WRITE_ENDS_MS
+from ottla.common.runtime.accepting import Acceptor, first_byte
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.pending_logins import Close, PendingLogins, task_closer
+from ottla.common.runtime.scheduler import BROKER, CLIENT
+from ottla.common.security.certificate_files import Current
+from ottla.common.security.handshake import accept_tls
+from ottla.common.security.identity import check_broker
+from ottla.common.security.peer import authentication_on
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId
 from ottla.model.limits import (
@@ -33,14 +41,6 @@ from ottla.model.limits import (
     MIB,
     ORDINARY_REQUEST_BYTES,
 )
-from ottla.runtime.accepting import Acceptor, first_byte
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.pending_logins import Close, PendingLogins, task_closer
-from ottla.runtime.scheduler import BROKER, CLIENT
-from ottla.security.certificate_files import Current
-from ottla.security.handshake import accept_tls
-from ottla.security.identity import check_broker
-from ottla.security.peer import authentication_on
 
 CONNECTION_REJECTED: Final = Event("replication.connection_rejected", Severity.WARNING)
 

@@ -17,11 +17,11 @@ import grpc
 
 from ottla.cluster.replicas.replication.follow_call import Handle, leave_to_task
 from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
-from ottla.grpc_common.errors import abort
-from ottla.grpc_common.streams import WRITE_ENDS_MS
+from ottla.common.grpc.errors import abort
+from ottla.common.grpc.streams import WRITE_ENDS_MS
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import OttlaError
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.security.identity import check_broker
 from ottla.v1.replication_pb2 import DESCRIPTOR
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ class _GrpcioCall:
         return None
 
     async def finish(self) -> None:
-        """Wait for a write that has begun; see :mod:`ottla.grpc_common.streams`."""
+        """Wait for a write that has begun; see :mod:`ottla.common.grpc.streams`."""
         self._unsent.clear()
         with suppress(TimeoutError):
             async with asyncio.timeout(WRITE_ENDS_MS / 1000):

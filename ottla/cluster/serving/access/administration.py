@@ -32,7 +32,9 @@ from ottla.cluster.serving.access.authorizer import (
 )
 from ottla.cluster.serving.access.dead_letters import settings_refusal, with_authors
 from ottla.cluster.serving.services.topics import why_unknown
-from ottla.config.topic_settings import replaced_ids
+from ottla.common.config.topic_settings import replaced_ids
+from ottla.common.runtime.cache import Cache, entry_bytes
+from ottla.common.security.access import AccessRules
 from ottla.controller.requests import (
     CreatedTopic,
     NewPartitions,
@@ -58,8 +60,6 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, SMALL_CACHE_BYTES_MAX
 from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.runtime.cache import Cache, entry_bytes
-from ottla.security.access import AccessRules
 
 _VIEW_BYTES: Final = 600
 """A caller's view of the cluster, which shares its contents with the image."""

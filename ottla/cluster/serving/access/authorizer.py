@@ -12,6 +12,12 @@ from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
+from ottla.common.runtime.cache import Memo
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import DIAGNOSTICS_SILENCE_MS, Event, Severity, emit
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.system_clock import SystemClock
+from ottla.common.security.access import AccessRules, is_reserved
 from ottla.model.acl_set import AclSet
 from ottla.model.acls import Operation, Resource, ResourceType, word
 from ottla.model.errors import (
@@ -24,12 +30,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SMALL_CACHE_BYTES_MAX, TOPIC_NAME_CHARACTERS_MAX
-from ottla.runtime.cache import Memo
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import DIAGNOSTICS_SILENCE_MS, Event, Severity, emit
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.system_clock import SystemClock
-from ottla.security.access import AccessRules, is_reserved
 
 ERRORS: Final[Mapping[ResourceType, type[OttlaError]]] = {
     ResourceType.TOPIC: TopicAuthorizationError,

@@ -17,6 +17,11 @@ from typing import Final
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.serving.access.authorizer import Authorizer
+from ottla.common.record.batch import RecordBatch, crc_matches
+from ottla.common.record.builder import Headers
+from ottla.common.record.records import iterate_records, rejecting_undecodable
+from ottla.common.runtime.memory import decompression_slots
+from ottla.common.security.access import AccessRules
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.dead_letters import (
@@ -34,11 +39,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
-from ottla.record.batch import RecordBatch, crc_matches
-from ottla.record.builder import Headers
-from ottla.record.records import iterate_records, rejecting_undecodable
-from ottla.runtime.memory import decompression_slots
-from ottla.security.access import AccessRules
 
 RESEND_TARGETS_MAX: Final = 1_000
 """Different topics that a client's letters for one partition may name; each must be checked."""

@@ -16,11 +16,11 @@ from ottla.cluster.api.share import (
     ShareSession,
 )
 from ottla.cluster.serving.access.authorizer import Authorizer, allowed, merged
+from ottla.common.runtime.response_memory import Reservation
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.runtime.response_memory import Reservation
 
 
 class AuthorizedDeliveryService:

@@ -31,6 +31,9 @@ from ottla.cluster.serving.access.records import (
     AuthorizedProduceService,
 )
 from ottla.cluster.serving.services.audit import record_change
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import Headers
+from ottla.common.security.access import Verdict
 from ottla.controller.requests import (
     AclResult,
     AlterUserCredentials,
@@ -46,9 +49,6 @@ from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
 from ottla.model.unmatchable import question_problem
 from ottla.model.users import ScramMechanism, UserMechanism
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import Headers
-from ottla.security.access import Verdict
 
 
 class BrokerAccessService:

@@ -18,8 +18,12 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.replicas.partitions.settings import SettingsOf
 from ottla.cluster.serving.contracts.sampling import Sample, Sampler
-from ottla.config.contracts import contract_of
-from ottla.config.topic_settings import KEY_HASH, KEY_SCHEMA_ID
+from ottla.common.config.contracts import contract_of
+from ottla.common.config.topic_settings import KEY_HASH, KEY_SCHEMA_ID
+from ottla.common.record.key_evidence import form_of, hash_of
+from ottla.common.runtime.cache import Cache
+from ottla.common.runtime.clock import Clock
+from ottla.common.schemas.codec.framing import frame_of, key_form
 from ottla.controller.requests import AlterTopicConfigs, ConfigChanges
 from ottla.model.administration import ConfigChange
 from ottla.model.contract import MURMUR2, OTHER_HASH, Contract, NewKey
@@ -28,10 +32,6 @@ from ottla.model.ids import TopicId
 from ottla.model.image import TopicImage
 from ottla.model.metadata_levels import CONTRACTS
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.key_evidence import form_of, hash_of
-from ottla.runtime.cache import Cache
-from ottla.runtime.clock import Clock
-from ottla.schemas.codec.framing import frame_of, key_form
 
 STORE_TIMEOUT_MS: Final = 1_000
 """How long a writer waits for the controller."""

@@ -11,14 +11,14 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.serving.subscribe.calls import Call, FindOffset, ReadPartition
 from ottla.cluster.serving.subscribe.decoding import Decoder
 from ottla.cluster.serving.subscribe.peers import Peers, timed
+from ottla.common.record.key_evidence import PARTITIONS_SAMPLED_MAX, RECORDS_SAMPLED
+from ottla.common.record.records import Record
+from ottla.common.record.subscription_ids import EARLIEST_OFFSET
+from ottla.common.runtime.bounded_map import for_each
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, MIB
-from ottla.record.key_evidence import PARTITIONS_SAMPLED_MAX, RECORDS_SAMPLED
-from ottla.record.records import Record
-from ottla.record.subscription_ids import EARLIEST_OFFSET
-from ottla.runtime.bounded_map import for_each
 
 CALL_TIMEOUT_MS: Final = 2_000
 """How long a leader is waited for. Other partitions usually show the same."""

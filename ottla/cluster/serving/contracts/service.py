@@ -9,14 +9,14 @@ from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.serving.contracts.learning import Contracts
+from ottla.common.schemas.codec.framing import Part
+from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.writer_schema import WriterSchema
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.contract import Contract, NewKey
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
 from ottla.model.registry import RegistryError
 from ottla.model.topic_names import check_topic_name
-from ottla.schemas.codec.framing import Part
-from ottla.schemas.model import ResolvedSchema, Schema, SchemaType
-from ottla.schemas.writer_schema import WriterSchema
 
 if TYPE_CHECKING:
     from ottla.cluster.api.schemas import RegisteredSchema, SchemaService

@@ -11,6 +11,8 @@ from ottla.cluster.api.access import CALLER, AccessService
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.controller.requests import ForgetCopies, ReportCopy
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.erasures import Erasure, ReachKind, TopicReach
@@ -18,8 +20,6 @@ from ottla.model.errors import InvalidRequestError, ResourceNotFoundError
 from ottla.model.external_copies import CopyKind, ExternalCopy, PendingErasures
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, MIB
 from ottla.model.replacing import replace
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 
 FORGOTTEN: Final = Event("erasure.copy_forgotten", Severity.INFO)
 """The audit log's entry: who stated that the data of a copy is gone."""

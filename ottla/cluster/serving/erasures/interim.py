@@ -1,11 +1,11 @@
 """Extends an erasure to the interim topics that restores have left of its topics.
 
 Such a topic has the records of a recreated topic that a restore has replaced, at other offsets than
-they have now (:mod:`ottla.backup.interim`). So an erasure with offsets does not reach it.
+they have now (:mod:`ottla.tools.backup.interim`). So an erasure with offsets does not reach it.
 """
 
-from ottla.config.lineage import INTERIM_PREFIX, Lineage, interim_name
-from ottla.config.topic_settings import RESTORE_SOURCE, is_being_restored
+from ottla.common.config.lineage import INTERIM_PREFIX, Lineage, interim_name
+from ottla.common.config.topic_settings import RESTORE_SOURCE, is_being_restored
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace

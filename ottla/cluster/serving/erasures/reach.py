@@ -18,6 +18,8 @@ from ottla.cluster.coordination.coordinator.group_shard import HostedGroups
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.scheduler import paced
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.erasures import PartitionReach, ReachKind, TopicReach
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
@@ -25,8 +27,6 @@ from ottla.model.ids import BrokerId
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS, no_partition_error, replaced_topic_error
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.scheduler import paced
 
 LEADERS_TIMEOUT_MS: Final = 5_000
 """Enough for an election. Clients retry for longer."""

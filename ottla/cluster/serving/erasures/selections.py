@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ottla.erasing.decoding import ContentDecoder
-from ottla.erasing.digests import digests_of, identity_digest_of
-from ottla.erasing.fields import fingerprint, identity_of
+from ottla.common.erasing.decoding import ContentDecoder
+from ottla.common.erasing.digests import digests_of, identity_digest_of
+from ottla.common.erasing.fields import fingerprint, identity_of
 from ottla.model.erasure_requests import ErasureRequest, TopicSelection
 from ottla.model.erasures import Selection
 from ottla.model.registry import Registry

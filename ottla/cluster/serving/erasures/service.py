@@ -24,9 +24,12 @@ from ottla.cluster.serving.erasures.interim import with_interim_topics
 from ottla.cluster.serving.erasures.reach import find_reach
 from ottla.cluster.serving.erasures.selections import Selections, selections_of
 from ottla.cluster.serving.erasures.status import Family, statuses_of
+from ottla.common.erasing.origins import HEADER, origins_in
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import paced
 from ottla.controller.erasures import derived_topics, reached_topics
 from ottla.controller.requests import RecordErasure
-from ottla.erasing.origins import HEADER, origins_in
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.erasure_requests import ErasurePage, ErasureRequest
 from ottla.model.erasures import SALT_BYTES, Erasure, Holding, ReachKind, TopicReach
@@ -35,9 +38,6 @@ from ottla.model.ids import TopicId
 from ottla.model.image import BrokerImage, TopicImage
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS
 from ottla.model.replacing import replace
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.scheduler import paced
 
 REQUESTED: Final = Event("erasure.requested", Severity.INFO)
 """The audit log's entry: who asked to erase how many keys, or which range, from which topics."""

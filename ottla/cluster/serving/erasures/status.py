@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple, Self
 
 from ottla.cluster.api.erasure_index import ErasureIndex
+from ottla.common.runtime.scheduler import paced
 from ottla.model.acls import Resource, ResourceType
 from ottla.model.erasure_requests import ErasedTopic, ErasureStatus, Holder, HolderKind, OffsetRange
 from ottla.model.erasures import Erasure, Holding, TopicReach
 from ottla.model.external_copies import ExternalCopy
 from ottla.model.ids import NO_BROKER, BrokerId
-from ottla.runtime.scheduler import paced
 
 HOLDERS_PER_BROKER_MAX: Final = 10
 LISTED_COPIES_MAX: Final = 100

@@ -20,10 +20,10 @@ from msgspec import Struct
 from ottla.cluster.api.erasures import PartitionId
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
+from ottla.common.runtime.clock import Clock
 from ottla.model.erasures import REACH_AGE_MAX_MS
 from ottla.model.errors import LeaderNotAvailableError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
-from ottla.runtime.clock import Clock
 
 HOLD_MS: Final = 2 * REACH_AGE_MAX_MS
 """The margin is for the brokers' clocks, and for the commit of the erasure."""

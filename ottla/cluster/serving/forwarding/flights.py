@@ -18,9 +18,9 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.cluster.serving.forwarding.partition_queue import PartitionQueue
+from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.ids import BrokerId
 from ottla.model.limits import KIB
-from ottla.runtime.scheduler import Work, running_scheduler
 
 FLIGHT_MAX_S: Final = 0.05
 """How long a flight is waited for: as long as a round waits for a follower."""

@@ -26,6 +26,10 @@ from ottla.cluster.serving.forwarding.flights import Flights
 from ottla.cluster.serving.forwarding.leader import Leader, Run
 from ottla.cluster.serving.forwarding.partition_queue import Destination, PartitionQueue
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
+from ottla.common.record.batch import read_header
+from ottla.common.runtime.backoff import backoff_delay_ms
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.purgatory import Purgatory
 from ottla.model.errors import (
     BrokerNotAvailableError,
     LeaderNotAvailableError,
@@ -35,10 +39,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, BrokerId, LeaderEpoch, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.record.batch import read_header
-from ottla.runtime.backoff import backoff_delay_ms
-from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Purgatory
 
 BATCH_OVERHEAD_BYTES: Final = 1_500
 """Memory of an appended batch besides its bytes: its future, its deadline and its chunk."""

@@ -23,9 +23,9 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.cluster.serving.forwarding.repeats import confirm_repeat, find_first_attempt
+from ottla.common.record.batch import RecordBatch
 from ottla.model.errors import CorruptMessageError, OttlaError, Result, UnknownTopicIdError
 from ottla.model.ids import LeaderEpoch, TopicId, TopicPartition
-from ottla.record.batch import RecordBatch
 from ottla.replication.leader import ACKS_ALL
 
 RUN_COMMIT_TIMEOUT_MS: Final = 10_000

@@ -21,12 +21,12 @@ from msgspec import Struct
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.serving.forwarding.leader import is_transient
 from ottla.cluster.serving.forwarding.pending import BATCH_RECORDS_MAX, Chunk, PendingChunks
+from ottla.common.record.batch import read_header
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import OttlaError, OutOfOrderSequenceError, RequestTimedOutError, Result
 from ottla.model.ids import Offset, TopicId, TopicPartition
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, MIB
 from ottla.model.publishers import epoch_and_sequence
-from ottla.record.batch import read_header
-from ottla.record.builder import BatchBuilder
 
 RUN_BYTES_MAX: Final = 1 * MIB
 """The size of a run, unless its first chunk is larger."""

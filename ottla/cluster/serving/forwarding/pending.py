@@ -9,8 +9,8 @@ from typing import Final
 from msgspec import Struct, field
 
 from ottla.cluster.api.services import PartitionAppended
+from ottla.common.record.builder import EncodedRecord
 from ottla.model.errors import OttlaError, RequestTimedOutError
-from ottla.record.builder import EncodedRecord
 
 BATCH_RECORDS_MAX: Final = 2_000
 """Records in a shared batch, which is built in one piece, in about a millisecond."""

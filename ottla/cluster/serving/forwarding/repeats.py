@@ -13,6 +13,8 @@ from contextlib import suppress
 
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,
@@ -20,8 +22,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset
 from ottla.model.publishers import number_of
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.segment.damage import DamagedLogError
 from ottla.storage.segment.reader import LogRead

@@ -8,11 +8,11 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.keys.indexes import KeyIndexes
+from ottla.common.record.builder import Headers
+from ottla.common.record.key_placement import key_rejection
+from ottla.common.record.validation import RecordCheck
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.errors import InvalidRecordError, NotEnoughReplicasError, NotLeaderOrFollowerError
-from ottla.record.builder import Headers
-from ottla.record.key_placement import key_rejection
-from ottla.record.validation import RecordCheck
-from ottla.runtime.logging import Event, Severity, emit
 
 INDEX_WAIT_MAX_MS: Final = 10_000
 """How long a write waits for an index that lags: less than the request timeouts of clients."""

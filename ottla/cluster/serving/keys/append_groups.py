@@ -19,15 +19,15 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cluster.api.keys import KeyPartition
+from ottla.common.record.batch import CODEC_MASK, RecordBatch
+from ottla.common.record.keys import scan_keys, stand_in
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, scheduled, turn
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.keys import UNPACED_ITEMS
 from ottla.model.limits import KIB
-from ottla.record.batch import CODEC_MASK, RecordBatch
-from ottla.record.keys import scan_keys, stand_in
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, scheduled, turn
-from ottla.runtime.tasks import TaskSupervisor
 
 MEMBERS_MAX: Final = 16
 """Deciding and appending this many takes about a millisecond, in one step."""

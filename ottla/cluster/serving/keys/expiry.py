@@ -16,8 +16,8 @@ from typing import Final
 
 from ottla.cluster.replicas.partitions.lookups import Lookups
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.runtime.clock import BrokerClock
 from ottla.model.ids import Offset
-from ottla.runtime.clock import BrokerClock
 from ottla.storage.segment.time_lookup import FoundRecord
 
 OVERDUE_CHECK_MAX_MS: Final = 1_000

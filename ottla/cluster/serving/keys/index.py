@@ -29,6 +29,8 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.keys.index_scan import scan_log
 from ottla.cluster.serving.keys.index_store import IndexStore
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.model.administration import KeyIndexStatus
 from ottla.model.errors import (
     NotLeaderOrFollowerError,
@@ -39,8 +41,6 @@ from ottla.model.errors import (
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
 from ottla.replication.leader import PartitionLeader
-from ottla.runtime.clock import Clock
-from ottla.runtime.logging import Event, Severity, emit
 from ottla.storage.keys.entries import Entry
 from ottla.storage.keys.index_file import IndexFile, UnreadableIndexError
 from ottla.storage.keys.listing import Listed

@@ -11,11 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from ottla.model.errors import CorruptMessageError
-from ottla.model.ids import Offset
-from ottla.model.limits import KIB
-from ottla.model.replacing import replace
-from ottla.record.batch import (
+from ottla.common.record.batch import (
     BASE_BYTES,
     CODEC_MASK,
     HEADER_BYTES,
@@ -23,10 +19,14 @@ from ottla.record.batch import (
     RecordBatch,
     iterate_batches,
 )
-from ottla.record.records import record_bytes
-from ottla.record.rewriting import has_removal_mark
-from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
-from ottla.runtime.scheduler import give_way
+from ottla.common.record.records import record_bytes
+from ottla.common.record.rewriting import has_removal_mark
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
+from ottla.common.runtime.scheduler import give_way
+from ottla.model.errors import CorruptMessageError
+from ottla.model.ids import Offset
+from ottla.model.limits import KIB
+from ottla.model.replacing import replace
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted
 from ottla.storage.keys.entries import STEP_RECORDS, pack, scan_batch

@@ -23,8 +23,8 @@ from typing import Final
 
 from ottla.cluster.replicas.partitions.spare_space import Claim, SpareSpace
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
+from ottla.common.runtime.scheduler import give_way, paced
 from ottla.model.limits import MIB
-from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.keys.entries import ALL_OFFSETS, ENTRY_BYTES, STEP_RECORDS, Entry, bounds
 from ottla.storage.keys.index_file import BLOCKS_PER_WRITE, IndexFile
 from ottla.storage.keys.listing import STEP_ENTRIES, Listed, digest_after, last_entries

@@ -12,9 +12,9 @@ from operator import attrgetter
 from ottla.cluster.replicas.partitions.follower import Following
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.keys.index import IndexContext, KeyIndex
+from ottla.common.runtime.scheduler import give_way, paced
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import TopicPartition
-from ottla.runtime.scheduler import give_way, paced
 
 
 class KeyIndexes:

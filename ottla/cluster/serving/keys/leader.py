@@ -58,6 +58,11 @@ from ottla.cluster.serving.keys.records import RecordReader
 from ottla.cluster.serving.keys.requests import no_history
 from ottla.cluster.serving.keys.tail import KeyTail, TailLookup
 from ottla.cluster.serving.services.produce import BrokerProduceService
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import Record
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.scheduler import give_way
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OttlaError,
@@ -70,12 +75,7 @@ from ottla.model.keys import ABSENT
 from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.queues import QueueIndex
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
-from ottla.record.records import Record
 from ottla.replication.leader import ACKS_ALL, PartitionLeader
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.scheduler import give_way
-from ottla.runtime.tasks import TaskSupervisor
 from ottla.storage.keys.entries import STEP_RECORDS, digest
 from ottla.storage.log.producer_state import Duplicate
 from ottla.storage.log.removal import RemovedSegments

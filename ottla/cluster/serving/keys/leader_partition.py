@@ -27,12 +27,12 @@ from ottla.cluster.serving.keys.records import RecordReader
 from ottla.cluster.serving.keys.shared_lookups import SharedLookups
 from ottla.cluster.serving.keys.tail import IndexLookup, KeyTail, TailLookup
 from ottla.cluster.serving.keys.tail_scan import TailScan
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.scheduler import give_way
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset
 from ottla.model.keys import ABSENT
-from ottla.runtime.clock import Clock
-from ottla.runtime.scheduler import give_way
-from ottla.runtime.tasks import TaskSupervisor
 from ottla.storage.log.removal import RemovedSegments
 
 IDLE_MS: Final = 1_000

@@ -15,16 +15,16 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import size_upper_bound
+from ottla.common.record.records import Record, picking_records, record_bytes
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.scheduler import give_way, in_slices
 from ottla.model.errors import CorruptMessageError, OffsetOutOfRangeError
 from ottla.model.ids import Offset
 from ottla.model.limits import KIB
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import size_upper_bound
-from ottla.record.records import Record, picking_records, record_bytes
-from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
-from ottla.runtime.files import Buffer
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.scheduler import give_way, in_slices
 from ottla.storage.segment.damage import DamagedLogError
 
 SMALL_BATCH_BYTES: Final = 1 * KIB

@@ -9,6 +9,10 @@ from ottla.cluster.api.keys import HistoryRange, KeyAppend
 from ottla.cluster.api.publish import PUBLISH_HEADERS_MAX
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.publish.plan import fill
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.record.validation import check_batch_size
+from ottla.common.runtime.scheduler import give_way
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
@@ -27,10 +31,6 @@ from ottla.model.keys import (
     shown_key,
 )
 from ottla.model.limits import BATCH_BYTES_MAX
-from ottla.record.builder import BatchBuilder
-from ottla.record.key_hash import partition_for_key
-from ottla.record.validation import check_batch_size
-from ottla.runtime.scheduler import give_way
 
 APPEND_BYTES_MAX: Final = BATCH_BYTES_MAX - 2 * REQUEST_KEY_BYTES_MAX
 """A batch that still fits a message between brokers, together with its conditions."""

@@ -12,11 +12,11 @@ from ottla.cluster.api.erased_jobs import ErasedJobs
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
-from ottla.erasing.origins import origins_in
+from ottla.common.erasing.origins import origins_in
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.records import iterate_records
 from ottla.model.derived_topics import has_results
 from ottla.model.errors import OriginErasedError
-from ottla.record.batch import RecordBatch
-from ottla.record.records import iterate_records
 
 
 class ResultGate:

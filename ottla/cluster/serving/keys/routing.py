@@ -15,6 +15,8 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.serving.subscribe import calls
 from ottla.cluster.serving.subscribe.peers import Peers, timed
 from ottla.cluster.serving.subscribe.relay import Handlers
+from ottla.common.record.records import Record
+from ottla.common.runtime.scheduler import Work, scheduled
 from ottla.model.errors import (
     BrokerNotAvailableError,
     ConflictError,
@@ -24,8 +26,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.model.image import TopicImage
 from ottla.model.keys import AppendAttempts, conflict
-from ottla.record.records import Record
-from ottla.runtime.scheduler import Work, scheduled
 
 LAST_WORD_MS: Final = 500
 """A leader's response is awaited this long after its timeout, because it names the cause."""

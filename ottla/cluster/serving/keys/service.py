@@ -48,6 +48,11 @@ from ottla.cluster.serving.services.throttled_records import (
     wait_to_write,
 )
 from ottla.cluster.serving.subscribe import calls
+from ottla.common.record.builder import size_upper_bound
+from ottla.common.record.records import Record
+from ottla.common.runtime.busy_time import measured
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.scheduler import Work, start_scheduled
 from ottla.model import dead_letters
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.errors import (
@@ -73,11 +78,6 @@ from ottla.model.keys import (
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import publisher_id
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
-from ottla.record.builder import size_upper_bound
-from ottla.record.records import Record
-from ottla.runtime.busy_time import measured
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.scheduler import Work, start_scheduled
 
 CALL_MEMORY_BYTES: Final = 8 * KIB
 """The task, frames and timers of one call to a leader."""

@@ -8,9 +8,9 @@ from typing import Final
 
 from ottla.cluster.serving.keys.index import KeyIndex
 from ottla.cluster.serving.keys.tail import IndexLookup
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import OttlaError
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.tasks import TaskSupervisor
 
 SHARED_KEYS_MAX: Final = 1_000
 """A lookup with this many keys takes no further request."""

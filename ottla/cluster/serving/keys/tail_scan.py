@@ -20,11 +20,11 @@ from ottla.cluster.serving.keys.index_scan import as_one
 from ottla.cluster.serving.keys.records import RecordReader
 from ottla.cluster.serving.keys.tail import KeyTail
 from ottla.cluster.serving.keys.waiting import KeyWaiters
+from ottla.common.record.batch import CODEC_MASK, BatchHeader, RecordBatch, iterate_batches
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX
+from ottla.common.runtime.files import Buffer
+from ottla.common.runtime.scheduler import Work, give_way
 from ottla.model.replacing import replace
-from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch, iterate_batches
-from ottla.runtime.decoding import INLINE_BYTES_MAX
-from ottla.runtime.files import Buffer
-from ottla.runtime.scheduler import Work, give_way
 from ottla.storage.keys.entries import STEP_RECORDS, scan_batch
 
 RESCANNED_RECORDS_MAX: Final = 100

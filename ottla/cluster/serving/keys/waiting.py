@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 
+from ottla.common.runtime.waiting import wait_for_event
 from ottla.model.keys import OFFSET_MAX
-from ottla.runtime.waiting import wait_for_event
 
 
 class KeyWaiters:

@@ -17,8 +17,8 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.cluster.serving.publish.plan import Plan
+from ottla.common.runtime.cache import Cache
 from ottla.model.ids import TopicId
-from ottla.runtime.cache import Cache
 
 PUBLISHERS_REMEMBERED_MAX: Final = 10_000
 """Publishers that are known to have passed a growth. Any other is only slower."""

@@ -19,17 +19,17 @@ from ottla.cluster.api.publish import (
 )
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.cluster.serving.forwarding.pending import BATCH_RECORDS_MAX, Chunk
+from ottla.common.record.batch import HEADER_BYTES, RecordBatch
+from ottla.common.record.builder import PREFIX_BYTES_MAX, BatchBuilder, EncodedRecord, encode_fields
+from ottla.common.record.key_hash import Placement
+from ottla.common.record.key_placement import key_rejection
+from ottla.common.record.validation import RecordCheck, check_batch_size, checked_records
+from ottla.common.runtime.clock import BrokerClock
 from ottla.model.errors import InvalidRecordError, InvalidRequestError, RefusedBatchError
 from ottla.model.ids import NO_BROKER, NO_OFFSET
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import NUMBER_MAX
-from ottla.record.batch import HEADER_BYTES, RecordBatch
-from ottla.record.builder import PREFIX_BYTES_MAX, BatchBuilder, EncodedRecord, encode_fields
-from ottla.record.key_hash import Placement
-from ottla.record.key_placement import key_rejection
-from ottla.record.validation import RecordCheck, check_batch_size, checked_records
-from ottla.runtime.clock import BrokerClock
 
 PUBLISHER_NAME_BYTES_MAX: Final = 255
 

@@ -32,19 +32,19 @@ from ottla.cluster.serving.publish.stream import BrokerPublishStream, Prepared
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import caller_names, wait_to_write
+from ottla.common.record.compression import Codec
+from ottla.common.record.key_hash import Placement, placement_for
+from ottla.common.runtime.busy_time import measured
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.scheduler import give_way
+from ottla.common.schemas.codec.framing import Part, key_form
+from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model import dead_letters
 from ottla.model.contract import Contract, NewKey
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError, RequestTimedOutError
 from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.model.replacing import replace
-from ottla.record.compression import Codec
-from ottla.record.key_hash import Placement, placement_for
-from ottla.runtime.busy_time import measured
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.scheduler import give_way
-from ottla.schemas.codec.framing import Part, key_form
-from ottla.schemas.required_ids import UnknownSchemaIdError
 
 FIRST_SLICE_UNITS: Final = 16
 """A request with less work than this is small. A unit is the handling of one small record."""

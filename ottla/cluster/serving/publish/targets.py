@@ -11,7 +11,7 @@ from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.services import ClusterService
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
-from ottla.config.contracts import contract_of
+from ottla.common.config.contracts import contract_of
 from ottla.model.acls import Operation, Resource, ResourceType
 from ottla.model.contract import Contract
 from ottla.model.errors import (

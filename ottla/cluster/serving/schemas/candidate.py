@@ -10,11 +10,9 @@ from itertools import islice
 from typing import Final
 
 from ottla.cluster.api.schemas import RegisteredSchema
-from ottla.model.registry import Registry, SchemaContent, StoredReference, StoredVersion
-from ottla.model.replacing import replace
-from ottla.schemas.bare_bytes import without_mark
-from ottla.schemas.errors import InvalidSchemaError, SchemaLimitError
-from ottla.schemas.model import (
+from ottla.common.schemas.bare_bytes import without_mark
+from ottla.common.schemas.errors import InvalidSchemaError, SchemaLimitError
+from ottla.common.schemas.model import (
     SCHEMA_REFERENCES_MAX,
     CompatibilityLevel,
     Incompatibility,
@@ -26,7 +24,9 @@ from ottla.schemas.model import (
     check_size,
     resolve,
 )
-from ottla.schemas.protobuf_source import outline_of
+from ottla.common.schemas.protobuf_source import outline_of
+from ottla.model.registry import Registry, SchemaContent, StoredReference, StoredVersion
+from ottla.model.replacing import replace
 
 VERBATIM_COMPARISONS_MAX: Final = 4
 """Versions of the same size that are decompressed on the event loop, in search of the same text."""

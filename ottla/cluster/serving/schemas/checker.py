@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ottla.schemas import check_worker
-from ottla.schemas.model import (
+from ottla.common.schemas import check_worker
+from ottla.common.schemas.model import (
     CompatibilityLevel,
     Identity,
     Incompatibility,
@@ -13,7 +13,7 @@ from ottla.schemas.model import (
     SchemaType,
     SchemaVersion,
 )
-from ottla.schemas.worker_process import WorkerProcess
+from ottla.common.schemas.worker_process import WorkerProcess
 
 
 class ProcessSchemaChecker(WorkerProcess):

@@ -31,6 +31,17 @@ from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.serving.schemas.candidate import Candidate, Resolver, registered_in
 from ottla.cluster.serving.schemas.rights import SubjectRights, topic_of
+from ottla.common.runtime.logging import Event, emit
+from ottla.common.runtime.scheduler import paced
+from ottla.common.schemas import bare_bytes
+from ottla.common.schemas.model import (
+    CompatibilityLevel,
+    Incompatibility,
+    ResolvedSchema,
+    Schema,
+    SchemaChecker,
+    SchemaType,
+)
 from ottla.controller.requests import (
     ConfigureRegistry,
     DeleteSchemaVersions,
@@ -55,17 +66,6 @@ from ottla.model.registry import (
     StoredVersion,
 )
 from ottla.model.replacing import replace
-from ottla.runtime.logging import Event, emit
-from ottla.runtime.scheduler import paced
-from ottla.schemas import bare_bytes
-from ottla.schemas.model import (
-    CompatibilityLevel,
-    Incompatibility,
-    ResolvedSchema,
-    Schema,
-    SchemaChecker,
-    SchemaType,
-)
 
 CHANGE_TIMEOUT_MS: Final = 10_000
 """How long the controller has for a change: several elections."""

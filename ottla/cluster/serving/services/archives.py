@@ -11,6 +11,8 @@ from ottla.cluster.replicas.archive.local_pieces import local_piece
 from ottla.cluster.replicas.archive.repairer import Repairer
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
+from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.objects import StoreUnavailableError
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport, Piece
 from ottla.model.errors import (
@@ -20,8 +22,6 @@ from ottla.model.errors import (
     UnknownTopicIdError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.runtime.futures import may_go_unretrieved
-from ottla.runtime.objects import StoreUnavailableError
 from ottla.storage.chunks.pieces import PIECE_BYTES_MAX
 
 PROGRESS_INTERVAL_MS: Final = 1_000

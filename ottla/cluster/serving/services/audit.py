@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from ottla.cluster.api.access import CALLER
-from ottla.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.logging import Event, Severity, emit
 
 CHANGED: Final = Event("access.changed", Severity.INFO)
 """A rule, user, quota or demotion was changed; ``change`` says how, and has no secret."""

@@ -1,14 +1,14 @@
-"""A broker's part in backups and restores. :mod:`ottla.backup.cut` explains how it is used.
+"""A broker's part in backups and restores. :mod:`ottla.tools.backup.cut` explains how it is used.
 
 A topic that is being restored has ``restore.incomplete=true``. Its leaders then serve no producer
 and no consumer, and accept batches at given offsets instead. These batches have no producer id, so
 they cannot disturb the state of a producer or a transaction in this cluster.
 
-A mirror writes to its copy in the same way (:mod:`ottla.config.mirroring`). Consumers can read a
-copy, and its retention, compaction and size limit apply.
+A mirror writes to its copy in the same way (:mod:`ottla.common.config.mirroring`). Consumers can
+read a copy, and its retention, compaction and size limit apply.
 
 Before a restore replaces a paused topic, it sends a request without batches. The response proves
-that the log has its final, committed end (:mod:`ottla.backup.restore_deleted`).
+that the log has its final, committed end (:mod:`ottla.tools.backup.restore_deleted`).
 """
 
 from __future__ import annotations
@@ -36,7 +36,11 @@ from ottla.cluster.replicas.partitions.settings import (
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import wait_to_write
-from ottla.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.common.config.topic_settings import RESTORE_INCOMPLETE
+from ottla.common.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.purgatory import Outcome
+from ottla.common.runtime.scheduler import paced
 from ottla.controller.snapshot import exported_snapshot
 from ottla.controller.state import MetadataState
 from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType
@@ -61,11 +65,7 @@ from ottla.model.limits import BATCH_BYTES_MAX, RESTORED_OFFSETS_PER_REQUEST_MAX
 from ottla.model.mirroring import MirrorReport
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.record.batch import CONTROL_BIT, TRANSACTIONAL_BIT, RecordBatch, crc_matches
 from ottla.replication.leader import ACKS_ALL
-from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Outcome
-from ottla.runtime.scheduler import paced
 from ottla.storage.log.appending import runs_within
 
 BACKUP_WAIT_MAX_MS: Final = 5_000

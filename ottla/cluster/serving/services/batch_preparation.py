@@ -14,16 +14,16 @@ from functools import partial
 from typing import Final
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.common.record.batch import CODEC_MASK, BatchHeader, RecordBatch, crc_matches
+from ottla.common.record.records import Record, iterate_records, rejecting_undecodable
+from ottla.common.record.rewriting import recompressed
+from ottla.common.record.validation import RecordCheck, checking_records, need_records, run_to_end
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.scheduler import in_slices
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import KIB
-from ottla.record.batch import CODEC_MASK, BatchHeader, RecordBatch, crc_matches
-from ottla.record.records import Record, iterate_records, rejecting_undecodable
-from ottla.record.rewriting import recompressed
-from ottla.record.validation import RecordCheck, checking_records, need_records, run_to_end
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.scheduler import in_slices
 
 RECORDS_CHECKED_AT_ONCE_MAX: Final = 64
 """Records of one request that are checked without a task: less than a slice of the scheduler."""
@@ -64,7 +64,7 @@ class BatchPreparation:
         check: RecordCheck | None,
         wall_ms: int,
     ) -> RecordBatch:
-        """Return the batch to append; raises as :func:`~ottla.record.validation.checked_records`.
+        """Return the batch to append. Raises the errors of :func:`checked_records`.
 
         The checksum is validated later, on the result. So a corrupt batch is returned unchanged:
         rewriting would give it a valid checksum.

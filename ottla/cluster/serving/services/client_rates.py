@@ -30,9 +30,9 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from ottla.common.runtime.cache import Cache
 from ottla.model.image import QuotaEntity
 from ottla.model.limits import CLIENT_RATES_MAX
-from ottla.runtime.cache import Cache
 
 
 class QuotaWindows(Struct, frozen=True, kw_only=True):

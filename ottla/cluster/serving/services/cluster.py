@@ -19,6 +19,7 @@ from ottla.cluster.serving.services.metadata_watch import MetadataWatches
 from ottla.cluster.serving.services.recent_changes import RecentChanges
 from ottla.cluster.serving.services.replica_description import ReplicaDescription
 from ottla.cluster.serving.services.topics import check_topic_count, why_unknown
+from ottla.common.runtime.recent_events import RECENT_EVENTS
 from ottla.controller.requests import NewTopic
 from ottla.model.administration import (
     BrokerDescription,
@@ -41,7 +42,6 @@ from ottla.model.image import BrokerImage, ClusterImage, TopicImage
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
 from ottla.model.load import BrokerLoad
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
-from ottla.runtime.recent_events import RECENT_EVENTS
 
 AUTO_CREATION_WAIT_MAX_MS: Final = 10_000
 """How long a metadata request waits for a topic that it auto-creates. The client's other requests

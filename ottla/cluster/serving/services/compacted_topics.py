@@ -13,8 +13,8 @@ from collections.abc import Mapping
 
 from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.replicas.partitions.lag_meter import Position
-from ottla.config.mirroring import is_mirrored
-from ottla.config.topic_settings import has_key_index, is_compacted
+from ottla.common.config.mirroring import is_mirrored
+from ottla.common.config.topic_settings import has_key_index, is_compacted
 from ottla.controller.requests import NewPartitions
 from ottla.model.errors import InvalidPartitionsError, LeaderNotAvailableError, OttlaError
 from ottla.model.ids import BrokerId

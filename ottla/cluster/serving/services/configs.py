@@ -24,15 +24,15 @@ from ottla.cluster.api.admin import ConfigSynonym, DescribedConfig, check_resour
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.client import ControllerClient
 from ottla.cluster.serving.services.topics import why_unknown
-from ottla.config.addresses import Address
-from ottla.config.broker_config import BrokerConfig
-from ottla.config.broker_setting import BrokerSetting
-from ottla.config.group_settings import OF_ONE_GROUP
-from ottla.config.listeners import write_listeners
-from ottla.config.registry_urls import REGISTRY_ADVERTISED, write_urls
-from ottla.config.settings import SETTINGS
-from ottla.config.topic_setting import TopicSetting
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, unlisted_setting
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.broker_setting import BrokerSetting
+from ottla.common.config.brokers.group_settings import OF_ONE_GROUP
+from ottla.common.config.brokers.listeners import write_listeners
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.registry_urls import REGISTRY_ADVERTISED, write_urls
+from ottla.common.config.topic_setting import TopicSetting
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, unlisted_setting
 from ottla.controller.requests import (
     AlterBrokerConfigs,
     AlterGroupConfigs,

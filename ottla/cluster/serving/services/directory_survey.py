@@ -11,8 +11,8 @@ import time
 from pathlib import Path
 from typing import Final
 
+from ottla.common.runtime.machine import allocated_files
 from ottla.model.administration import DirectoryContents
-from ottla.runtime.machine import allocated_files
 from ottla.storage.directory.contents import measure_contents
 
 WAIT_S: Final = 2.0

@@ -36,13 +36,13 @@ from ottla.cluster.replicas.reads.reading import (
 from ottla.cluster.serving.services.fetch_minimum import is_enough, is_held_back
 from ottla.cluster.serving.services.fetch_pace import Pace
 from ottla.cluster.serving.services.fetch_stream import BrokerFetchStream, Fetched
+from ottla.common.record.batch import without_inner_empty_batches
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.files import Buffer
 from ottla.model.errors import OffsetNotAvailableError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import without_inner_empty_batches
-from ottla.runtime.clock import Clock
-from ottla.runtime.files import Buffer
 
 
 class BrokerFetchService:

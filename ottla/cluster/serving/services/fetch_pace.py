@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cluster.replicas.reads.reading import Cursor
+from ottla.common.runtime.scheduler import Work, give_way, turn
 from ottla.model.limits import KIB
-from ottla.runtime.scheduler import Work, give_way, turn
 
 LIVE_LAG_MAX: Final = 1_000
 """A consumer that lags by more offsets in a partition reads old records, which is bulk work."""

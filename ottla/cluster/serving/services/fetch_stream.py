@@ -28,6 +28,7 @@ from ottla.cluster.replicas.partitions.readers import Readers, Watchlist
 from ottla.cluster.replicas.reads.reading import ConsumerReader, Cursor
 from ottla.cluster.serving.services.fetch_minimum import is_enough, is_held_back
 from ottla.cluster.serving.services.fetch_pace import Pace
+from ottla.common.runtime.clock import Clock
 from ottla.model.errors import InvalidRequestError, OttlaError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import (
@@ -36,7 +37,6 @@ from ottla.model.limits import (
     PARTITIONS_PER_REQUEST_MAX,
 )
 from ottla.model.topic_names import check_topic_name_length
-from ottla.runtime.clock import Clock
 
 Fetched = PartitionFetched | FetchFailed
 

@@ -11,7 +11,7 @@ from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.scheduling import jobs as scheduled
 from ottla.cluster.coordination.scheduling.scheduler import Scheduler
 from ottla.cluster.quorum.controller.catch_up import ATTEMPT_TIMEOUT_MS, MetadataCatchUp
-from ottla.config.protection import check_unprotected
+from ottla.common.config.protection import check_unprotected
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.jobs import (

@@ -24,9 +24,9 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import MetadataChange, TopicDescription
 from ottla.cluster.serving.services.replica_description import WhyOffline, described_elsewhere
-from ottla.config.contracts import contract_of
-from ottla.config.quoted_keys import has_plain_keys
-from ottla.config.topic_settings import QUOTED_KEYS
+from ottla.common.config.contracts import contract_of
+from ottla.common.config.quoted_keys import has_plain_keys
+from ottla.common.config.topic_settings import QUOTED_KEYS
 from ottla.model.errors import Result, UnknownTopicOrPartitionError
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace

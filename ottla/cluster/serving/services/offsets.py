@@ -30,7 +30,10 @@ from ottla.cluster.api.services import (
 from ottla.cluster.replicas.partitions.lookups import Lookups, leader_epochs
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
-from ottla.config.protection import protection_error
+from ottla.common.config.protection import protection_error
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.purgatory import Outcome, Purgatory
+from ottla.common.runtime.scheduler import Work, paced, turn
 from ottla.controller.requests import Deletion
 from ottla.model.errors import (
     InvalidTopicError,
@@ -45,9 +48,6 @@ from ottla.model.ids import NO_OFFSET, NO_TIMESTAMP_MS, Offset, TopicPartition
 from ottla.model.limits import ADMIN_TIMEOUT_DEFAULT_MS, LAG_READING_MAX_MS
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.runtime.clock import Clock
-from ottla.runtime.purgatory import Outcome, Purgatory
-from ottla.runtime.scheduler import Work, paced, turn
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.removal import RemoveLater
 

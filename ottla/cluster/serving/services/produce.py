@@ -15,8 +15,8 @@ acks  a partition is acknowledged
       :mod:`ottla.cluster.replicas.partitions.partition`)
 ====  ============================================================================================
 
-This module validates the request; :mod:`ottla.record.validation` validates batches from their
-headers and checksums; the partition checks leadership and replicas; the log checks the
+This module validates the request; :mod:`ottla.common.record.validation` validates batches from
+their headers and checksums; the partition checks leadership and replicas; the log checks the
 sequences of idempotent producers; and :mod:`ottla.cluster.replicas.partitions.size_limits` checks
 ``max.topic.bytes``. Either all batches of a partition are appended, or none. Every failure goes
 through :mod:`ottla.cluster.serving.services.rejected_batches`, which keeps later batches from
@@ -59,6 +59,15 @@ from ottla.cluster.serving.services.batch_preparation import (
 )
 from ottla.cluster.serving.services.rejected_batches import RejectedBatches
 from ottla.cluster.serving.services.transactional_appends import TransactionalAppends
+from ottla.common.record.batch import TRANSACTIONAL_BIT, BatchHeader, RecordBatch
+from ottla.common.record.builder import Headers
+from ottla.common.record.validation import RecordCheck, check_client_batch
+from ottla.common.runtime.clock import BrokerClock
+from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.runtime.purgatory import Outcome
+from ottla.common.runtime.scheduler import Work, paced
+from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
@@ -78,16 +87,7 @@ from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import PUBLISHER_ID_MIN
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS
-from ottla.record.batch import TRANSACTIONAL_BIT, BatchHeader, RecordBatch
-from ottla.record.builder import Headers
-from ottla.record.validation import RecordCheck, check_client_batch
 from ottla.replication.leader import ACKS_ALL
-from ottla.runtime.clock import BrokerClock
-from ottla.runtime.logging import Event, Severity, emit
-from ottla.runtime.memory import memory_budget
-from ottla.runtime.purgatory import Outcome
-from ottla.runtime.scheduler import Work, paced
-from ottla.schemas.required_ids import UnknownSchemaIdError
 from ottla.storage.log.producer_state import ProducerEntry
 
 PRODUCE_TIMEOUT_DEFAULT_MS: Final = 30_000
@@ -111,7 +111,7 @@ class ScheduleIntake(Protocol):
 
 
 class _ValueWatch:
-    """A :data:`~ottla.record.validation.RecordCheck` that also notes records with a value."""
+    """A ``RecordCheck`` that also notes records with a value."""
 
     def __init__(self, check: RecordCheck | None) -> None:
         self._check = check

@@ -30,6 +30,10 @@ from typing import Final
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import ClientByteRate, ClientRate
 from ottla.cluster.serving.services.client_rates import ClientRates, Quota, QuotaWindows
+from ottla.common.runtime.cache import Memo
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.memory import memory_budget
+from ottla.common.security.peer import spellings_of
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
@@ -43,10 +47,6 @@ from ottla.model.quotas import (
     REQUEST_PERCENTAGE,
 )
 from ottla.model.shared_map import changed_keys
-from ottla.runtime.cache import Memo
-from ottla.runtime.clock import Clock
-from ottla.runtime.memory import memory_budget
-from ottla.security.peer import spellings_of
 
 _MICROSECONDS_PER_PERCENT: Final = 10_000
 """The microseconds in one percent of a second."""

@@ -37,6 +37,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from ottla.common.record.batch import BatchHeader
 from ottla.model.errors import (
     CorruptMessageError,
     NotEnoughReplicasError,
@@ -50,7 +51,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.model.publishers import PUBLISHER_ID_MIN
-from ottla.record.batch import BatchHeader
 
 AWAITED_MS: Final = 5_000
 """How long a batch is awaited while its producer retries only later ones. By then it has expired,

@@ -10,9 +10,12 @@ from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.replicas.partitions.replica_manager import ReplicaManager
 from ottla.cluster.serving.services.directory_survey import DirectorySurvey
+from ottla.common.metrics.instruments import Instruments
+from ottla.common.metrics.samples import BrokerSample, DirectorySample, PartitionSample
+from ottla.common.runtime.files import FileSystem
+from ottla.common.runtime.machine import describe_machine, disk_inodes
+from ottla.common.runtime.scheduler import give_way, paced
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
-from ottla.metrics.instruments import Instruments
-from ottla.metrics.samples import BrokerSample, DirectorySample, PartitionSample
 from ottla.model.administration import (
     ArchiveStatus,
     CompactionProgress,
@@ -28,9 +31,6 @@ from ottla.model.ids import NO_BROKER, NO_OFFSET, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
 from ottla.model.topic_names import INTERNAL_TOPICS
-from ottla.runtime.files import FileSystem
-from ottla.runtime.machine import describe_machine, disk_inodes
-from ottla.runtime.scheduler import give_way, paced
 from ottla.storage.directory.kept_directories import KeptDirectories
 
 SURVEYED_BELOW_FREE_SHARE: Final = 0.25

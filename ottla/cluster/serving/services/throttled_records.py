@@ -27,10 +27,10 @@ from ottla.cluster.api.services import (
     ProduceService,
     QuotasService,
 )
+from ottla.common.runtime.busy_time import measured
 from ottla.model.errors import Result, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.runtime.busy_time import measured
 from ottla.storage.log.producer_state import ProducerEntry
 
 _USER: Final = "User:"

@@ -28,9 +28,11 @@ from ottla.cluster.serving.services.replica_description import (
     ReplicaDescription,
     described_elsewhere,
 )
-from ottla.config.contracts import contract_of
-from ottla.config.protection import check_deletion_enabled
-from ottla.config.quoted_keys import has_plain_keys
+from ottla.common.config.contracts import contract_of
+from ottla.common.config.protection import check_deletion_enabled
+from ottla.common.config.quoted_keys import has_plain_keys
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.computed import Computed
 from ottla.controller.requests import (
     CreatedTopic,
     CreatePartitions,
@@ -60,8 +62,6 @@ from ottla.model.limits import (
 )
 from ottla.model.shared_map import changed_keys
 from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.computed import Computed
 
 TOPICS_AT_ONCE: Final = 16
 

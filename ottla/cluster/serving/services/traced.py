@@ -1,8 +1,9 @@
 """Records appends as spans in their producers' traces. Imported only if tracing is enabled.
 
 Each partition of a request gets one span, from the append to its acknowledgement. Its parent is the
-trace context of the first sampled record (:mod:`ottla.record.trace_context`); without one there is
-no span. Spans are created when the results are known, so an abandoned request leaves none open.
+trace context of the first sampled record (:mod:`ottla.common.record.trace_context`); without one
+there is no span. Spans are created when the results are known, so an abandoned request leaves none
+open.
 """
 
 from __future__ import annotations
@@ -19,11 +20,11 @@ from ottla.cluster.api.services import (
     PendingProduce,
     ProduceService,
 )
+from ottla.common.record.trace_context import TraceParent, TraceSearch
+from ottla.common.tracing import conventions
 from ottla.model.errors import OttlaError, Result
 from ottla.model.ids import TopicPartition
-from ottla.record.trace_context import TraceParent, TraceSearch
 from ottla.storage.log.producer_state import ProducerEntry
-from ottla.tracing import conventions
 
 _Begin = Callable[[], trace.Span]
 

@@ -26,6 +26,7 @@ from ottla.cluster.coordination.transactions.transaction_verification import (
     Verification,
 )
 from ottla.cluster.replicas.partitions.partition import Partition
+from ottla.common.record.batch import BatchHeader
 from ottla.model.errors import (
     InvalidTransactionStateError,
     NotEnoughReplicasError,
@@ -35,7 +36,6 @@ from ottla.model.errors import (
 from ottla.model.ids import ProducerEpoch, ProducerId
 from ottla.model.replacing import replace
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import BatchHeader
 
 
 class _Writer(NamedTuple):

@@ -12,10 +12,10 @@ from typing import Final, NamedTuple, Protocol
 from msgspec import Struct
 
 from ottla.cluster.api.keys import HistoryRange, KeyPartition
+from ottla.common.record.records import Record
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicId, TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcquiredRange
-from ottla.record.records import Record
 
 CALL_TIMEOUT_MS: Final = 10_000
 """For a response, in addition to a call's own wait. A commit takes five seconds at most."""
@@ -276,7 +276,7 @@ class RelayedHeader(NamedTuple):
 
 
 class RelayedRecord(NamedTuple):
-    """A :class:`~ottla.record.records.Record`."""
+    """A :class:`~ottla.common.record.records.Record`."""
 
     offset: int
     timestamp_ms: int

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from ottla.common.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
 from ottla.coordinator.classic.consumer_protocol import (
     read_assignment,
     read_subscription,
@@ -22,7 +23,6 @@ from ottla.coordinator.consumer.assignors.range import assign_ranges
 from ottla.coordinator.requests import JoinedMember
 from ottla.model.ids import TopicId
 from ottla.model.image import TopicImage
-from ottla.wire.messages.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 
 class Assignments(NamedTuple):

@@ -11,6 +11,10 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import Final
 
+from ottla.common.record.batch import RecordBatch, iterate_batches
+from ottla.common.record.records import Record, iterate_records
+from ottla.common.runtime.memory import decompression_slots
+from ottla.common.runtime.scheduler import give_way
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -19,10 +23,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
-from ottla.record.batch import RecordBatch, iterate_batches
-from ottla.record.records import Record, iterate_records
-from ottla.runtime.memory import decompression_slots
-from ottla.runtime.scheduler import give_way
 
 CHUNK_BYTES_MAX: Final = 8 * MIB
 """Decoded records of one read. The rest of a batch that expands further is read again."""

@@ -23,14 +23,14 @@ from typing import Final, NamedTuple, Protocol
 from ottla.cluster.serving.subscribe.calls import PartitionRead, ReadPartition
 from ottla.cluster.serving.subscribe.decoding import Chunk, Decoder
 from ottla.cluster.serving.subscribe.peers import Peers, new_backoff, timed
+from ottla.common.record.subscription_ids import EARLIEST_OFFSET
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.scheduler import Work, scheduled
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicId, TopicPartition
 from ottla.model.limits import CHUNK_KEPT_MS, KIB, MIB, REQUEST_BYTES_MAX
-from ottla.record.subscription_ids import EARLIEST_OFFSET
-from ottla.runtime.clock import Clock
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.scheduler import Work, scheduled
-from ottla.runtime.tasks import TaskSupervisor
 
 WAITING_READ_BYTES: Final = 8 * KIB
 """Small, because the waiting reads of thousands of partitions may all return at once."""

@@ -23,6 +23,9 @@ from ottla.cluster.serving.subscribe.calls import Leave, Member
 from ottla.cluster.serving.subscribe.ledger import Ledger, Run
 from ottla.cluster.serving.subscribe.options import Outcome, outcomes_by_subscription
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared
+from ottla.common.record.subscription_ids import GroupPosition
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.weak_calls import weakly
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
@@ -31,9 +34,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import TopicImage
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.subscription_ids import GroupPosition
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.weak_calls import weakly
 
 STORE_TIMEOUT_MS: Final = 8_000
 """The timeout for storing acknowledgements that a client waits for, and for leaving the group. It

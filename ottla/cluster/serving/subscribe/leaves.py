@@ -17,6 +17,7 @@ from ottla.cluster.api.lists import Listed
 from ottla.cluster.api.services import GroupsService
 from ottla.cluster.serving.subscribe.calls import Leave, Member
 from ottla.cluster.serving.subscribe.peers import Peers, timed
+from ottla.common.wire.schema import NO_UUID
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     ConsumerHeartbeatResult,
@@ -30,7 +31,6 @@ from ottla.coordinator.requests import (
 from ottla.coordinator.share.requests import ShareHeartbeat
 from ottla.model.errors import NotCoordinatorError, OttlaError
 from ottla.model.ids import BrokerId, TopicId
-from ottla.wire.schema import NO_UUID
 
 FORWARD_TIMEOUT_MS: Final = 2_000
 """Longer than the new coordinator needs to learn of its role, and less than clients wait."""

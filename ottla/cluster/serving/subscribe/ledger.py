@@ -19,7 +19,7 @@ from collections.abc import Callable, Hashable, Sequence
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
-from ottla.record.records import Record
+from ottla.common.record.records import Record
 
 EXPIRED_RANGES_MAX: Final = 1_000
 """Ranges of expired numbers that are kept apart. All numbers before them count as expired."""

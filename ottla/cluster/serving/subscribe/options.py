@@ -12,11 +12,11 @@ from ottla.cluster.api.subscribe import (
     FromTime,
     SubscribeRequest,
 )
+from ottla.common.record.subscription_ids import parse_ack_id, parse_group_position
 from ottla.model.errors import InvalidGroupIdError, InvalidRequestError, InvalidTopicError
 from ottla.model.limits import GROUP_STRING_BYTES_MAX, TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import CAUSE_CHARACTERS_MAX, RETRY_AFTER_MAX_MS, AcknowledgeType
-from ottla.record.subscription_ids import parse_ack_id, parse_group_position
 
 UNACKNOWLEDGED_DEFAULT: Final = 1_000
 """Two full responses: the client works on one while the next is sent."""

@@ -23,11 +23,11 @@ from ottla.cluster.serving.subscribe.peers import new_backoff
 from ottla.cluster.serving.subscribe.progress import Progress
 from ottla.cluster.serving.subscribe.reader import TopicReader
 from ottla.cluster.serving.subscribe.subscription import Shared
+from ottla.common.record.subscription_ids import EARLIEST_OFFSET
 from ottla.model import errors
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.subscription_ids import EARLIEST_OFFSET
 
 COMMIT_INTERVAL_MS: Final = 100
 """Acknowledgements are collected for this long, unless a client or another member waits."""

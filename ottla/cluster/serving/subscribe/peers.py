@@ -10,6 +10,8 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import GroupsService
 from ottla.cluster.serving.subscribe.calls import CALL_TIMEOUT_MS, Call, Link
+from ottla.common.runtime.backoff import Backoff
+from ottla.common.runtime.clock import Clock
 from ottla.model.errors import (
     BrokerNotAvailableError,
     LeaderNotAvailableError,
@@ -18,8 +20,6 @@ from ottla.model.errors import (
     StorageError,
 )
 from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
-from ottla.runtime.backoff import Backoff
-from ottla.runtime.clock import Clock
 
 RETRY_BACKOFF_MIN_MS: Final = 20
 RETRY_BACKOFF_MAX_MS: Final = 500

@@ -22,11 +22,7 @@ from ottla.cluster.serving.subscribe.calls import FindOffset
 from ottla.cluster.serving.subscribe.options import outcomes_by_subscription
 from ottla.cluster.serving.subscribe.reader import TopicReader
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared
-from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
-from ottla.model.ids import TopicPartition
-from ottla.model.image import TopicImage
-from ottla.model.topic_names import no_partition_error
-from ottla.record.subscription_ids import (
+from ottla.common.record.subscription_ids import (
     EARLIEST_OFFSET,
     PlainPosition,
     decode_position,
@@ -34,7 +30,11 @@ from ottla.record.subscription_ids import (
     join_offsets,
     topic_tag_of,
 )
-from ottla.record.varint import encode
+from ottla.common.record.varint import encode
+from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError, OttlaError
+from ottla.model.ids import TopicPartition
+from ottla.model.image import TopicImage
+from ottla.model.topic_names import no_partition_error
 
 
 class PlainSubscription(BaseSubscription):

@@ -18,7 +18,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.cluster.serving.subscribe.ledger import Ledger
-from ottla.record.subscription_ids import EARLIEST_OFFSET
+from ottla.common.record.subscription_ids import EARLIEST_OFFSET
 
 REVOCATION_SILENCE_MAX_MS: Final = 30_000
 """A revoked partition is released after this long without any acknowledgement."""

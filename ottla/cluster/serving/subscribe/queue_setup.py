@@ -15,7 +15,7 @@ from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import Services
 from ottla.cluster.api.subscribe import Start, SubscribeRequest
-from ottla.config.share_settings import allows_dead_letters
+from ottla.common.config.brokers.share_settings import allows_dead_letters
 from ottla.controller.requests import NewTopic
 from ottla.model.administration import ConfigChange, ConfigOperation, ConfigResource
 from ottla.model.errors import (

@@ -31,6 +31,7 @@ from ottla.cluster.serving.subscribe.ledger import Run
 from ottla.cluster.serving.subscribe.options import reason_of
 from ottla.cluster.serving.subscribe.peers import new_backoff, timed
 from ottla.cluster.serving.subscribe.subscription import Shared, SubscriptionClosedError
+from ottla.common.record.records import Record
 from ottla.model.errors import (
     BrokerNotAvailableError,
     FencedMemberEpochError,
@@ -42,7 +43,6 @@ from ottla.model.ids import NO_BROKER, BrokerId, TopicPartition
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
-from ottla.record.records import Record
 
 UNDELIVERED_KEPT_MS: Final = 250
 """Acquired records that the client does not take within this time are returned to the queue."""

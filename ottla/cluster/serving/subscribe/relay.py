@@ -28,6 +28,8 @@ from ottla.cluster.api.share import (
 )
 from ottla.cluster.serving.subscribe import calls
 from ottla.cluster.serving.subscribe.relay_groups import GroupRelay
+from ottla.common.record.subscription_ids import EARLIEST_OFFSET
+from ottla.common.runtime.scheduler import Work, turn
 from ottla.model.errors import (
     BrokerNotAvailableError,
     OffsetNotAvailableError,
@@ -36,8 +38,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import FETCH_WAIT_MAX_MS, KIB
-from ottla.record.subscription_ids import EARLIEST_OFFSET
-from ottla.runtime.scheduler import Work, turn
 
 Handlers = dict[type[calls.Call[Any]], Callable[[Any], Awaitable[object]]]
 

@@ -13,7 +13,7 @@ from ottla.cluster.api.deadline import Deadline
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import GroupsService
 from ottla.cluster.serving.subscribe import calls, classic_assignment
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator import requests
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE
 from ottla.coordinator.share.requests import ShareHeartbeat

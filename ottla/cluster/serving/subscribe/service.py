@@ -41,6 +41,10 @@ from ottla.cluster.serving.subscribe.plain import PlainSubscription
 from ottla.cluster.serving.subscribe.queued import QueueSubscription
 from ottla.cluster.serving.subscribe.relay import Handlers
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared, Throttle
+from ottla.common.record import subscription_ids as ids
+from ottla.common.record.records import Record
+from ottla.common.runtime.deadline_timer import DeadlineTimer
+from ottla.common.runtime.response_memory import Reservation
 from ottla.coordinator.subscription_members import member_id_of
 from ottla.model import errors
 from ottla.model.acls import Operation, Resource, ResourceType
@@ -49,10 +53,6 @@ from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.multimap import MultiMap
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.shared_map import changed_keys
-from ottla.record import subscription_ids as ids
-from ottla.record.records import Record
-from ottla.runtime.deadline_timer import DeadlineTimer
-from ottla.runtime.response_memory import Reservation
 
 SUBSCRIPTIONS_MAX: Final = 10_000
 """Open subscriptions of one broker."""

@@ -30,17 +30,17 @@ from ottla.cluster.serving.subscribe.feeds import Feeds
 from ottla.cluster.serving.subscribe.ledger import LedgerBudget
 from ottla.cluster.serving.subscribe.peers import Peers
 from ottla.cluster.serving.subscribe.queue_setup import QueueSetup
+from ottla.common.record.records import Record
+from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.clock import Clock
+from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.scheduler import Work, give_way, turn
+from ottla.common.runtime.sharing import Recent
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import TopicImage
 from ottla.model.limits import KIB, MIB
-from ottla.record.records import Record
-from ottla.runtime.bounded_map import for_each
-from ottla.runtime.clock import Clock
-from ottla.runtime.response_memory import Reservation
-from ottla.runtime.scheduler import Work, give_way, turn
-from ottla.runtime.sharing import Recent
-from ottla.runtime.tasks import TaskSupervisor
 
 OFFSET_LOOKUPS_AT_ONCE: Final = 50
 """Partitions whose start one subscription looks up at the same time."""

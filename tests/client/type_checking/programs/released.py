@@ -11,7 +11,7 @@ from ottla import client
 from ottla.client import ConsumerRecord, Job, KeyPage, KeyRecord, TopicPartition, blocking
 from ottla.client.settings import ConnectionOptions, ConsumerOptions, WorkerOptions
 from ottla.client.worker.handler import JobFunction
-from ottla.record.batch import TimestampType
+from ottla.common.record.batch import TimestampType
 
 T = TypeVar("T")
 

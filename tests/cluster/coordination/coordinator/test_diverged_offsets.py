@@ -6,13 +6,13 @@ import pytest
 
 from ottla.cluster.coordination.coordinator.diverged_offsets import rewound, with_log_epochs
 from ottla.cluster.replicas.partitions.lag_meter import Lag
+from ottla.common.wire.group_records import OffsetCommitValue, read_record_value
 from ottla.coordinator.records import StoredOffset, offset_record, read_offset
 from ottla.coordinator.requests import CommittedOffset
 from ottla.model.errors import UnstableOffsetCommitError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.replacing import replace
-from ottla.wire.group_records import OffsetCommitValue, read_record_value
 from tests.cluster.world import partition
 
 WEB = TopicPartition("web", 0)

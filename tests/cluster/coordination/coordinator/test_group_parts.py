@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from ottla.broker.group_parts import new_member_id
-from ottla.config.broker_config import BadConfigurationError, broker_config
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
+from ottla.common.config.brokers.group_settings import GroupSettings
 
 
 def settings(**values: str) -> GroupSettings:

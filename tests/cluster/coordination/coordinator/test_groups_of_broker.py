@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 
 from ottla.broker.group_parts import new_member_id
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     ConsumerHeartbeat,
     JoinGroup,

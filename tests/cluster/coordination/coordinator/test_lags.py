@@ -14,12 +14,12 @@ from ottla.cluster.coordination.coordinator.lags import (
     sample_groups,
 )
 from ottla.cluster.replicas.partitions.lag_meter import LagMeter
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.metrics.samples import GroupLagSample, GroupSample
+from ottla.common.runtime.cache import IDLE_MS
 from ottla.coordinator.requests import JoinGroup, MemberProtocol
 from ottla.coordinator.shard import GroupShard
-from ottla.metrics.samples import GroupLagSample, GroupSample
 from ottla.model.limits import LAG_READING_MAX_MS
-from ottla.runtime.cache import IDLE_MS
 from tests.batches import batch
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER, START_MS

@@ -12,8 +12,8 @@ from ottla.broker.group_parts import new_member_id
 from ottla.cluster.coordination.coordinator.lags import sample_groups
 from ottla.cluster.coordination.coordinator.loss_watch import LossWatch
 from ottla.cluster.replicas.partitions.lag_meter import Lag
-from ottla.config.group_settings import GroupSettings
-from ottla.config.resume_settings import RESUME_AT_LOG_START
+from ottla.common.config.brokers.group_settings import GroupSettings
+from ottla.common.config.brokers.resume_settings import RESUME_AT_LOG_START
 from ottla.coordinator.known_logs import KnownLogs
 from ottla.coordinator.requests import CommitOffsets, DeleteGroup, FetchOffsets, OffsetToCommit
 from ottla.coordinator.shard import GroupShard

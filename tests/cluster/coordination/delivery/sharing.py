@@ -12,14 +12,14 @@ from ottla.cluster.coordination.delivery.retention import QueueRetention
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.delivery.windows import WindowCache
 from ottla.cluster.replicas.reads.reading import ConsumerReader
-from ottla.config.share_settings import ShareSettings
+from ottla.common.config.brokers.share_settings import ShareSettings
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
 from ottla.coordinator.share.partition_state import PartitionState
 from ottla.model.errors import CoordinatorNotAvailableError, GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import Acknowledgement
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
 from tests.cluster.world import ME, OTHER, World
 
 GROUP = "workers"

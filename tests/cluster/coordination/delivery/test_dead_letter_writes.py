@@ -6,12 +6,12 @@ from ottla.cluster.coordination.delivery.dead_letters import (
     DEAD_LETTER_BATCH_BYTES_MAX,
     DEAD_LETTER_RETRY_MIN_MS,
 )
+from ottla.common.record.builder import BatchBuilder, size_upper_bound
+from ottla.common.record.records import HEADERS_PER_RECORD_MAX
 from ottla.model import dead_letters
 from ottla.model.errors import RequestTimedOutError, TopicFullError
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.builder import BatchBuilder, size_upper_bound
-from ottla.record.records import HEADERS_PER_RECORD_MAX
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.batches import batch
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS
 from tests.cluster.coordination.delivery.test_operators import sampled

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
 from ottla.model import dead_letters
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, settle
 from tests.cluster.world import ME, OTHER, START_MS

@@ -7,6 +7,8 @@ from ottla.cluster.coordination.delivery.description import SHARE_SERIES_ID_MAX,
 from ottla.cluster.coordination.delivery.jobs import change_jobs, list_jobs
 from ottla.cluster.coordination.delivery.service import IDLE_STATE_MS
 from ottla.cluster.replicas.partitions.lag_meter import LagMeter
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.errors import (
     BrokerNotAvailableError,
     GroupIdNotFoundError,
@@ -20,8 +22,6 @@ from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction, JobRange
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, settle
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS

@@ -11,12 +11,12 @@ from ottla.cluster.coordination.delivery.acquisition import (
     STEPS_PER_TURN_MAX,
 )
 from ottla.cluster.replicas.archive.cache import RETRY_MS, ArchiveReadError
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX
+from ottla.common.runtime.response_memory import ResponseMemory
 from ottla.model.errors import NotLeaderOrFollowerError, PolicyViolationError
 from ottla.model.limits import KIB
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
-from ottla.runtime.decoding import INLINE_BYTES_MAX
-from ottla.runtime.response_memory import ResponseMemory
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, records_in
 from tests.cluster.coordination.delivery.test_sessions import jobs

@@ -26,7 +26,7 @@ from ottla.model.jobs import JobAction
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType, Reclaim
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, Member
 from tests.cluster.coordination.delivery.test_dead_letters import SETTINGS
 from tests.cluster.coordination.delivery.test_operators import sampled

@@ -13,7 +13,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, Reclaim
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.coordination.delivery.sharing import JOBS
 from tests.cluster.coordination.delivery.test_sessions import jobs
 from tests.cluster.coordination.delivery.timed import (

@@ -11,7 +11,14 @@ from ottla.cluster.coordination.delivery.description import sample_delivery
 from ottla.cluster.coordination.delivery.partition import WITHOUT_LEASE_MAX_MS
 from ottla.cluster.coordination.delivery.service import IDLE_STATE_MS
 from ottla.cluster.replicas.partitions.lag_meter import LagMeter
-from ottla.metrics.delivery import delivery_metrics
+from ottla.common.metrics.delivery import delivery_metrics
+from ottla.common.record.batch import crc_matches, split_batches
+from ottla.common.record.compression import Codec
+from ottla.common.record.keys import record_ends
+from ottla.common.record.records import record_bytes
+from ottla.common.record.rewriting import gap, with_records
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.common.runtime.response_memory import ResponseMemory
 from ottla.model.errors import (
     FencedStateEpochError,
     GroupIdNotFoundError,
@@ -25,13 +32,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.model.share_state import ShareStateRead
-from ottla.record.batch import crc_matches, split_batches
-from ottla.record.compression import Codec
-from ottla.record.keys import record_ends
-from ottla.record.records import record_bytes
-from ottla.record.rewriting import gap, with_records
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
-from ottla.runtime.response_memory import ResponseMemory
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, records_in, settle
 from tests.cluster.world import ME, OTHER, START_MS, until

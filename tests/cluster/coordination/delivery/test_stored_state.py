@@ -9,7 +9,7 @@ from ottla.model.errors import (
     RequestTimedOutError,
 )
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS
 from tests.cluster.coordination.delivery.test_operators import sampled

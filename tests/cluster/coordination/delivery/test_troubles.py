@@ -7,6 +7,12 @@ import pytest
 from ottla.cluster.api.share import AcquireLimits, PartitionToAcknowledge, PartitionToShare
 from ottla.cluster.coordination.delivery.originals import RECORDS_AT_ONCE_MAX
 from ottla.cluster.coordination.delivery.partition import RECLAIM_WAIT_MAX_MS
+from ottla.common.record.batch import split_batches
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.records import HEADERS_PER_RECORD_MAX
+from ottla.common.record.rewriting import gap
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX
+from ottla.common.runtime.response_memory import ResponseMemory
 from ottla.model import dead_letters
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -22,12 +28,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, AcquiredRange, Reclaim
-from ottla.record.batch import split_batches
-from ottla.record.builder import BatchBuilder
-from ottla.record.records import HEADERS_PER_RECORD_MAX
-from ottla.record.rewriting import gap
-from ottla.runtime.decoding import INLINE_BYTES_MAX
-from ottla.runtime.response_memory import ResponseMemory
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, settle
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS, reject, written

@@ -9,7 +9,7 @@ from ottla.cluster.coordination.delivery.partition import (
 )
 from ottla.model.errors import GroupIdNotFoundError, InvalidRecordStateError
 from ottla.model.share_delivery import AcknowledgeType, Reclaim
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.coordination.delivery.sharing import JOBS
 from tests.cluster.coordination.delivery.test_sessions import jobs
 from tests.cluster.coordination.delivery.timed import (

@@ -10,14 +10,14 @@ from ottla.cluster.coordination.delivery.windows import (
     Window,
     WindowCache,
 )
+from ottla.common.record.batch import RecordBatch, with_header
+from ottla.common.record.compression import Codec
+from ottla.common.record.keys import record_ends
+from ottla.common.record.records import record_bytes
+from ottla.common.record.rewriting import gap, with_records
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcquiredRange
-from ottla.record.batch import RecordBatch, with_header
-from ottla.record.compression import Codec
-from ottla.record.keys import record_ends
-from ottla.record.records import record_bytes
-from ottla.record.rewriting import gap, with_records
-from ottla.runtime.decoding import INLINE_BYTES_MAX
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import records_in, settle
 from tests.virtual_time import Threads, in_virtual_time

@@ -10,12 +10,12 @@ from ottla.cluster.api.share import AcquireLimits
 from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.record.batch import RecordBatch, split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.common.runtime.worker import NOTHING
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
-from ottla.runtime.worker import NOTHING
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, Coordinator, Forwarder, Sharing
 from tests.cluster.world import ME, OTHER, START_MS, UPTIME_MS

@@ -7,6 +7,10 @@ import pytest
 
 from ottla.cluster.api.services import PartitionToAppend
 from ottla.cluster.serving.forwarding.copy_gate import HOLD_MS
+from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import iterate_records
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.errors import (
     MessageTooLargeError,
@@ -16,11 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.record.batch import HEADER_BYTES, split_batches, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.record.records import iterate_records
-from ottla.simulation.checks.checker import read_whole_log
+from simulation.checks.checker import read_whole_log
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import do
 from tests.simulation.small_cluster import running_cluster
 

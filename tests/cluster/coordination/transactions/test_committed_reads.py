@@ -14,10 +14,10 @@ from ottla.cluster.api.services import (
     PartitionToFetch,
     SpecialPosition,
 )
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
+from ottla.common.runtime.files import Buffer
 from ottla.model.ids import Offset
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.runtime.files import Buffer
 from tests.batches import batch
 from tests.cluster.coordination.transactions.transactional_world import (
     WEB_0,

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from ottla.cluster.coordination.coordinator.coordinator_topic import CoordinatorTopicConfig
-from ottla.config.broker_config import broker_config
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 
 
 def settings(**values: str) -> TransactionSettings:

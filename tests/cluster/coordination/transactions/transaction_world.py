@@ -20,7 +20,7 @@ from ottla.cluster.coordination.transactions.service import BrokerTransactionsSe
 from ottla.cluster.coordination.transactions.shard import HostedTransactions
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.services.producer_ids import BrokerProducerIdsService
-from ottla.config.transaction_settings import TransactionSettings
+from ottla.common.config.brokers.transaction_settings import TransactionSettings
 from ottla.coordinator.transactions.shard import TransactionShard
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition

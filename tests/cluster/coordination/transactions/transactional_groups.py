@@ -7,7 +7,7 @@ from ottla.cluster.coordination.transactions.transaction_markers import (
     BrokerTransactionMarkersService,
 )
 from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
-from ottla.config.group_settings import GroupSettings
+from ottla.common.config.brokers.group_settings import GroupSettings
 from ottla.coordinator.requests import (
     CommittedOffset,
     CommittingTransaction,

@@ -12,10 +12,10 @@ from ottla.cluster.coordination.transactions.transaction_markers import (
 )
 from ottla.cluster.coordination.transactions.transaction_verification import TransactionVerifier
 from ottla.cluster.serving.services.produce import BrokerProduceService
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import OttlaError, Result, TransactionAbortableError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import split_batches
 from tests.batches import batch
 from tests.cluster.world import World
 

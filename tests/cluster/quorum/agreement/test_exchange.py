@@ -9,10 +9,10 @@ import pytest
 from ottla.cluster.quorum.agreement.exchange import ROUND_TRIP_MAX_MS
 from ottla.cluster.quorum.agreement.settings import ConfirmedSettings
 from ottla.cluster.quorum.controller.broker_sessions import SessionAnswer
-from ottla.config.keeping import UNCLEAN_ELECTIONS
+from ottla.common.config.brokers.keeping import UNCLEAN_ELECTIONS
 from ottla.model.confirmation import Confirmation
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.quorum.controller.controllers import JUMP_DELAY_MS, VirtualClock, with_cluster
 from tests.events import events  # noqa: F401
 

@@ -10,6 +10,7 @@ from uuid import UUID
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.driver import ControllerDriver
 from ottla.cluster.quorum.raft.driver import Proposed
+from ottla.common.metrics.producers import ProducerMeter
 from ottla.controller.controller import Controller
 from ottla.controller.raft.consensus import Outcome, Role, RoleChanged
 from ottla.controller.records import AnswerOutcome, MetadataAnswer
@@ -24,7 +25,6 @@ from ottla.controller.requests import (
 )
 from ottla.controller.state_machine import MetadataStateMachine
 from ottla.controller.topics import TopicDefaults
-from ottla.metrics.producers import ProducerMeter
 from ottla.model.administration import HostedPartition, LogDirectory
 from ottla.model.errors import OttlaError, RequestTimedOutError, StorageError
 from ottla.model.ids import BrokerId, MetadataOffset, TopicId, TopicPartition

@@ -31,7 +31,7 @@ from ottla.cluster.quorum.controller.registration import Membership
 from ottla.cluster.quorum.raft.driver import Proposed
 from ottla.cluster.quorum.raft.voter_view import VoterView
 from ottla.cluster.rpc.controller_servicer import ControllerServicer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.agreement import AgreedTime
 from ottla.controller.controller import Controller
 from ottla.controller.leaders import imbalanced
@@ -47,8 +47,8 @@ from ottla.controller.topics import TopicDefaults
 from ottla.model.errors import BrokerNotAvailableError, RequestTimedOutError
 from ottla.model.ids import BrokerId, MetadataOffset, TopicId, TopicPartition
 from ottla.model.image import ClusterImage
-from ottla.simulation.loop import now_ms, run_in_virtual_time
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
+from simulation.loop import now_ms, run_in_virtual_time
 from tests.controller.metadata import CLUSTER_ID, registration
 from tests.polling import until
 

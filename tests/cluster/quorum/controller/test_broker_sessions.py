@@ -9,7 +9,7 @@ import pytest
 from ottla.controller.requests import CreateTopics, NewTopic, UnregisterBroker
 from ottla.model.errors import BrokerIdNotRegisteredError, OttlaError, StaleBrokerEpochError
 from ottla.model.ids import NO_BROKER, BrokerId
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.quorum.controller.controllers import (
     LONG_MS,
     SESSION_TIMEOUT_MS,

@@ -17,7 +17,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import LONG_MS, Cluster, eventually, with_cluster
 from tests.controller.metadata import registration
 

@@ -20,7 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, PartitionEpoch
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.quorum.controller.control_plane import ME, TIMEOUT_MS, control_plane, create
 from tests.cluster.quorum.controller.controllers import Cluster, eventually, with_cluster
 from tests.controller.metadata import CLUSTER_ID

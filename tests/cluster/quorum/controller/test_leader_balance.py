@@ -8,7 +8,7 @@ from ottla.cluster.quorum.controller.leader_balance import SETTLING_INTERVAL_MS,
 from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import BrokerId, TopicPartition
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.quorum.controller.controllers import (
     BALANCE_INTERVAL_MS,
     LONG_MS,

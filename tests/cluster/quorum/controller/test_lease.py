@@ -16,7 +16,7 @@ from ottla.model.errors import CoordinatorNotAvailableError
 from ottla.model.ids import ControllerEpoch, MetadataOffset
 from ottla.model.image import ClusterImage
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.quorum.controller.controllers import Cluster, eventually, with_cluster
 from tests.cluster.world import ME, UPTIME_MS, ManualClock, until

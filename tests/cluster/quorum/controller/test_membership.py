@@ -11,7 +11,7 @@ from ottla.model.ids import (
     BrokerId,
     TopicPartition,
 )
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import (
     LONG_MS,
     Cluster,

@@ -7,7 +7,7 @@ from ottla.cluster.quorum.controller.spreading import ASKING_MAX_MS, FENCING_MS,
 from ottla.controller.staleness import NoResponse, Standing
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.simulation.loop import now_ms, run_in_virtual_time
+from simulation.loop import now_ms, run_in_virtual_time
 from tests.cluster.world import ME, OTHER, broker
 
 SESSION_MS = 3_000

@@ -15,12 +15,12 @@ from ottla.cluster.quorum.controller.summary import (
     ViewGroup,
     summarize,
 )
+from ottla.common.grpc.mapping import message_of, value_of
 from ottla.controller.agreement import BrokerView
-from ottla.grpc_common.mapping import message_of, value_of
 from ottla.model.delays import Delays
 from ottla.model.limits import BROKERS_MAX
-from ottla.simulation.loop import let_pass
 from ottla.v1 import controller_pb2
+from simulation.loop import let_pass
 from tests.client.call_count import CallCount
 from tests.cluster.quorum.agreement.test_exchange import SETTLED_MS, YEAR_MS, error_ms
 from tests.cluster.quorum.controller.controllers import with_cluster

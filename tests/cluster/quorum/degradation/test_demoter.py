@@ -12,7 +12,7 @@ from ottla.cluster.quorum.degradation.demoter import RESIGN_INTERVAL_MS, Demoter
 from ottla.controller.agreement import BrokerView
 from ottla.controller.degradation import Degradation
 from ottla.model.delays import Delays
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.quorum.controller.controllers import with_cluster
 
 BEAT_MS = 500

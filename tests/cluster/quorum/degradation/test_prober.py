@@ -11,11 +11,11 @@ from ottla.cluster.quorum.agreement.clock import ClusterClock
 from ottla.cluster.quorum.degradation.meter import DelayMeter
 from ottla.cluster.quorum.degradation.prober import ACTIVE_MS, SAMPLED_PEERS, Prober
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.common.metrics.load import ThreadTimes
 from ottla.controller.agreement import AgreedTime
-from ottla.metrics.load import ThreadTimes
 from ottla.model.errors import DiskFullError
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, run_in_virtual_time
+from simulation.loop import let_pass, run_in_virtual_time
 from tests.cluster.quorum.controller.controllers import VirtualClock
 from tests.controller.metadata import Metadata
 

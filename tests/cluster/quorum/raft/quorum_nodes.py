@@ -19,14 +19,14 @@ from ottla.cluster.quorum.raft.links import LinkedNode, QuorumLinks
 from ottla.cluster.quorum.raft.voter_view import VoterView
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.quorum import QuorumServicer, dial_quorum
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.controller.raft.consensus import Outcome, Role, RoleChanged
 from ottla.controller.raft.engine import RaftEngine
 from ottla.controller.raft.messages import AppendResponse, Message
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import ClusterImage
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.system_clock import SystemClock
 from ottla.v1 import quorum_pb2_grpc
 
 HOST = "127.0.0.1"

@@ -10,7 +10,7 @@ from ottla.cluster.quorum.raft.handshake import (
     check_hello,
 )
 from ottla.cluster.quorum.raft.voter_view import VoterView
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.raft.messages import Resigned
 from ottla.controller.raft.voters import KnownVoters, Voter, VoterSet
 from ottla.model.errors import BrokerNotAvailableError, InconsistentVoterSetError

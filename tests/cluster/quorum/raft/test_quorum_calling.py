@@ -13,7 +13,7 @@ from ottla.cluster.quorum.raft.handshake import Hello, QuorumIdentity
 from ottla.cluster.quorum.raft.link import Accepted, Frame, Refusal
 from ottla.cluster.quorum.raft.links import QuorumLinks
 from ottla.cluster.quorum.raft.voter_view import VoterView
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InconsistentClusterIdError,
@@ -21,7 +21,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
-from ottla.simulation.loop import now_ms, run_in_virtual_time
+from simulation.loop import now_ms, run_in_virtual_time
 from tests.cluster.quorum.raft.quorum_nodes import Listening, a_message, an_id
 from tests.polling import until
 

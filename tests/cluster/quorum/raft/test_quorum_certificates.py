@@ -12,10 +12,10 @@ from ottla.cluster.quorum.raft.handshake import Hello
 from ottla.cluster.quorum.raft.link import Accepted, Frame, Refusal
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.quorum import dial_quorum
+from ottla.common.security.certificates import Authority, Credential
+from ottla.common.security.identity import check_broker
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.ids import BrokerId
-from ottla.security.certificates import Authority, Credential
-from ottla.security.identity import check_broker
 from tests.cluster.quorum.raft.quorum_nodes import HOST, Quorum, an_id
 
 CALLED, CALLER = BrokerId(0), BrokerId(1)

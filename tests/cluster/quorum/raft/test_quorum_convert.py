@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from ottla.cluster.quorum.raft.handshake import Hello
 from ottla.cluster.quorum.raft.link import Accepted, Frame, Refusal
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.controller.raft.journal import ENTRY_OVERHEAD_BYTES
 from ottla.controller.raft.messages import (
     PROPOSED,

@@ -10,14 +10,14 @@ from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.cutting import UploadJob, upload
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.reader import ArchiveReader
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.names import ObjectNames, identity_name
 from ottla.storage.compaction.rules import SegmentToCompact
+from simulation.machines.store import SimulatedStore
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import Sharing
 from tests.cluster.world import START_MS, until

@@ -5,10 +5,10 @@ from itertools import count
 from ottla.cluster.replicas.archive.failures import ReadFailures
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.repairer import Repairer
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.common.runtime.objects import StoreError
 from ottla.model.archive_repair import ArchiveCheck
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
-from ottla.runtime.objects import StoreError
 from ottla.storage.chunks.manifest import chunk_at
 from ottla.storage.chunks.names import parse_name
 from tests.batches import batch

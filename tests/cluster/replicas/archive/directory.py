@@ -6,10 +6,10 @@ from ottla.cluster.replicas.archive.inspection import Inspection
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.model.archive import Archive, ArchivedEpoch
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.manifest import encode_page
 from ottla.storage.chunks.names import parse_name
 from ottla.storage.chunks.rebuilding import covering
+from simulation.machines.store import SimulatedStore
 from tests.storage.stored_chunks import batches, examined, named
 
 EPOCHS = (ArchivedEpoch(0, 0),)

@@ -7,7 +7,7 @@ from ottla.cluster.replicas.archive.cache import ChunkCache
 from ottla.cluster.replicas.archive.erasing import ArchiveErasing
 from ottla.cluster.replicas.archive.holdings import ArchiveHoldings
 from ottla.cluster.replicas.archive.reader import ArchiveReader
-from ottla.record.batch import split_batches
+from ottla.common.record.batch import split_batches
 from tests.cluster.replicas.archive.damaged import Damaged
 from tests.cluster.replicas.archive.keeping import DELAY_MS
 from tests.cluster.replicas.archive.test_archiver import Archiving

@@ -12,7 +12,7 @@ from ottla.controller.requests import CatchUp
 from ottla.controller.state import MetadataState
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.replacing import replace
-from ottla.simulation.machines.store import SimulatedStore
+from simulation.machines.store import SimulatedStore
 from tests.cluster.world import ME
 
 DELAY_MS = 1_000

@@ -15,12 +15,12 @@ from ottla.cluster.replicas.partitions.maintenance import (
     Maintenance,
 )
 from ottla.cluster.replicas.partitions.truncation import LogTruncator
+from ottla.common.record.batch import split_batches
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.controller.requests import AdvanceArchiveStart
 from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicIdError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.storage.chunks import manifest
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import settle

@@ -26,17 +26,17 @@ from ottla.cluster.replicas.archive.cutting import GatheredChunks
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.reader import READ_AHEAD_CHUNKS, ArchiveReader
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
+from ottla.common.record.batch import split_batches
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.errors import DiskFullError, DiskStalledError, OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.simulation.loop import let_pass, now_ms
-from ottla.simulation.machines.disk import SimulatedDisk
-from ottla.simulation.machines.store import SimulatedStore, StoreFaults
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
+from simulation.loop import let_pass, now_ms
+from simulation.machines.disk import SimulatedDisk
+from simulation.machines.store import SimulatedStore, StoreFaults
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ManualClock
 from tests.virtual_time import Threads, in_virtual_time

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from ottla.cluster.replicas.archive.cache import CHUNKS_MAX, UNUSED_MAX_MS, ArchivedChunk
-from ottla.simulation.loop import let_pass
-from ottla.simulation.machines.store import StoreFaults
+from simulation.loop import let_pass
+from simulation.machines.store import StoreFaults
 from tests.cluster.replicas.archive.test_cache import SIZE, singles
 from tests.cluster.world import UPTIME_MS
 from tests.virtual_time import Threads, in_virtual_time

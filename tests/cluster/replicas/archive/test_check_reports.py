@@ -2,6 +2,7 @@
 
 import pytest
 
+from ottla.common.runtime.objects import ObjectDeniedError, StoreRejectedError
 from ottla.model.archive_repair import (
     ALL_OFFSETS,
     FROM_REPLICA,
@@ -10,7 +11,6 @@ from ottla.model.archive_repair import (
     ArchiveReport,
 )
 from ottla.model.replacing import replace
-from ottla.runtime.objects import ObjectDeniedError, StoreRejectedError
 from ottla.storage.chunks.names import identity_name
 from tests.cluster.replicas.archive.damaged import HARMS, Damaged
 

@@ -11,7 +11,7 @@ from ottla.model.archive_repair import ALL_OFFSETS, ArchiveCheck
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.storage.stored_chunks import batches, examined
 from tests.virtual_time import in_virtual_time
 

@@ -11,16 +11,16 @@ from ottla.cluster.replicas.archive.building import empty_chunk
 from ottla.cluster.replicas.archive.collector import DELAYS_PER_SWEEP, DELETED_AT_ONCE
 from ottla.cluster.replicas.archive.objects import CACHED_ENTRIES_MAX, ArchiveObjects
 from ottla.cluster.replicas.archive.survey import DamagedObjectError
+from ottla.common.runtime.objects import ObjectMissingError, StoreError, StoreRejectedError
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
-from ottla.runtime.objects import ObjectMissingError, StoreError, StoreRejectedError
-from ottla.simulation.loop import let_pass
-from ottla.simulation.machines.store import StoreFaults
 from ottla.storage.chunks.manifest import encode_page
 from ottla.storage.chunks.names import ObjectNames, directory_of
+from simulation.loop import let_pass
+from simulation.machines.store import StoreFaults
 from tests.cluster.replicas.archive.keeping import DELAY_MS, SESSION_MS, Keeping
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition
 from tests.virtual_time import in_virtual_time

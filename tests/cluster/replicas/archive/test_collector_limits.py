@@ -9,10 +9,10 @@ import pytest
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp
 from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY, WAITING_MAX, Collector
 from ottla.cluster.replicas.archive.objects import CACHED_ENTRIES_MAX, ArchiveObjects
+from ottla.common.runtime.cache import IDLE_MS
 from ottla.model.archive import Archive
 from ottla.model.ids import TopicPartition
-from ottla.runtime.cache import IDLE_MS
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.archive.keeping import DELAY_MS
 from tests.cluster.replicas.archive.test_collector import WEB_ID, Site, created
 from tests.cluster.replicas.archive.turns import Turns

@@ -4,13 +4,13 @@ import pytest
 
 from ottla.cluster.replicas.archive.cutting import UploadJob, upload
 from ottla.cluster.replicas.archive.process import UploadProcess
+from ottla.common.record.batch import split_batches
+from ottla.common.record.records import iterate_records
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.record.records import iterate_records
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
+from simulation.machines.store import SimulatedStore
 from tests.batches import batch
 from tests.cluster.world import START_MS
 

@@ -6,11 +6,11 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.replicas.archive.later_uploads import LaterUploads
+from ottla.common.runtime.objects import StoreError
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.objects import StoreError
 from ottla.storage.uuid_text import uuid_to_text
 from tests.cluster.replicas.archive.directory import Directory, archive_of
 from tests.cluster.world import broker

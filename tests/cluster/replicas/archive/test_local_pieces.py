@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.replicas.archive.local_pieces import local_piece
+from ottla.common.record.records import iterate_records
+from ottla.common.record.rewriting import gap
 from ottla.model.archive_repair import Piece
-from ottla.record.records import iterate_records
-from ottla.record.rewriting import gap
 from ottla.storage.chunks.batches import batches_in
 from ottla.storage.chunks.names import MISSING
 from ottla.storage.chunks.pieces import PIECE_BYTES_MAX, piece_bytes_for, piece_of

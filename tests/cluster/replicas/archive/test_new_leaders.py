@@ -4,8 +4,8 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.archive import Archive, ArchivedEpoch
-from ottla.record.batch import split_batches
 from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.world import DIRECTORY, OTHER, until

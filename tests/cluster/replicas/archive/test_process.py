@@ -9,12 +9,12 @@ import pytest
 from ottla.cluster.replicas.archive.cutting import ErasureJob
 from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.cluster.replicas.archive.worker import GIVE_WAY, JobEnded, Report
-from ottla.erasing.decoding import StoredSchemas
-from ottla.erasing.partition_erasures import PartitionErasures
+from ottla.common.erasing.decoding import StoredSchemas
+from ottla.common.erasing.partition_erasures import PartitionErasures
+from ottla.common.runtime.idle_class import StarvedError
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
-from ottla.runtime.idle_class import StarvedError
-from ottla.simulation.loop import now_ms
+from simulation.loop import now_ms
 from tests.batches import batch
 from tests.cluster.replicas.archive.test_cutting import job_for
 from tests.cluster.world import partition

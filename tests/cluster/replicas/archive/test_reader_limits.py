@@ -16,14 +16,14 @@ from ottla.cluster.replicas.archive.reader import (
     READ_AHEAD_BYTES,
     ArchiveReader,
 )
+from ottla.common.runtime.cache import IDLE_MS
 from ottla.model.archive import Archive
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.cache import IDLE_MS
-from ottla.simulation.loop import let_pass
 from ottla.storage.chunks.manifest import encode_page
+from simulation.loop import let_pass
 from tests.cluster.replicas.archive.test_cache import Site, singles
 from tests.cluster.world import ManualClock
 from tests.storage.test_archive_manifest import entry

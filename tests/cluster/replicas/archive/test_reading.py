@@ -25,6 +25,10 @@ from ottla.cluster.replicas.archive.cache import (
 from ottla.cluster.replicas.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.serving.forwarding.repeats import confirm_repeat
 from ottla.cluster.serving.services.backups import UNARCHIVED_SEGMENTS_MAX, BrokerBackupsService
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.rewriting import gap
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.acls import Operation
 from ottla.model.errors import (
     OffsetNotAvailableError,
@@ -35,10 +39,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction, JobRange
 from ottla.model.share_delivery import AcknowledgeType
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.rewriting import gap
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, settle
 from tests.cluster.no_quotas import NoQuotas

@@ -8,10 +8,10 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.replicas.archive.repairer import DELAYS_PER_CHECK
+from ottla.common.record.batch import with_header
+from ottla.common.runtime.objects import StoreError
 from ottla.model.archive_repair import ALL_OFFSETS, Piece
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
-from ottla.runtime.objects import StoreError
 from ottla.storage.chunks.names import ObjectNames, directory_of
 from tests.cluster.replicas.archive.damaged import END, HARMS, Damaged, offset_of, pair, records
 from tests.cluster.replicas.archive.keeping import DELAY_MS

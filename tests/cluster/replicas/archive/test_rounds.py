@@ -25,8 +25,8 @@ from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage, TopicImage
 from ottla.model.metadata_levels import LATEST_LEVEL
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.chunks.names import ObjectNames, parse_name
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.archive.keeping import Keeping
 from tests.cluster.replicas.archive.turns import Turns
 from tests.cluster.world import (

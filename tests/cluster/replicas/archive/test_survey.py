@@ -10,9 +10,9 @@ from ottla.cluster.replicas.archive.inspection import FAULTS_MAX, Inspection
 from ottla.cluster.replicas.archive.survey import Survey
 from ottla.model.archive import Archive
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
-from ottla.simulation.machines.store import SimulatedStore
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
+from simulation.machines.store import SimulatedStore
 from tests.batches import batch
 from tests.cluster.world import START_MS
 from tests.virtual_time import in_virtual_time

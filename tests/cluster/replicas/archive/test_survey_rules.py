@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.cluster.replicas.archive.survey import DamagedObjectError, matches
+from ottla.common.record.checksum import crc32c
+from ottla.common.runtime.objects import ObjectMissingError, StoreUnavailableError
 from ottla.model.replacing import replace
-from ottla.record.checksum import crc32c
-from ottla.runtime.objects import ObjectMissingError, StoreUnavailableError
 from ottla.storage.chunks.rebuilding import covering, placeholder
 from tests.cluster.replicas.archive.directory import EPOCHS, Directory, archive_of, path
 from tests.storage.stored_chunks import batches, named, outline

@@ -10,13 +10,13 @@ import pytest_asyncio
 
 from ottla.broker.lifecycle import Broker
 from ottla.client import Admin, ConfigChange, ConfigResource, Producer, TopicPartition, Worker
-from ottla.config.broker_config import broker_config
-from ottla.health.checks import examine
-from ottla.health.collect import Collector
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.wire.messages import share_fetch
 from ottla.model.administration import ConfigResourceType
 from ottla.model.errors import StorageError
+from ottla.tools.health.checks import examine
+from ottla.tools.health.collect import Collector
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
-from ottla.wire.messages import share_fetch
 from tests import polling
 from tests.http_api.served import MEMBER, SETTINGS, Served
 from tests.kafka.network.servers import Client

@@ -10,11 +10,11 @@ import pytest
 from ottla.cluster.replicas.archive.cutting import PUTS_AT_ONCE, upload
 from ottla.cluster.replicas.archive.worker import JobEnded, Report, _work
 from ottla.cluster.replicas.compaction.worker import OrphanedError
+from ottla.common.runtime.objects import StoreUnavailableError
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import MIB
-from ottla.runtime.objects import StoreUnavailableError
-from ottla.runtime.posix import PosixFileSystem
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.batches import batch
 from tests.cluster.replicas.archive.test_cutting import job_for
 from tests.virtual_time import in_virtual_time

@@ -7,9 +7,9 @@ import errno
 import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished, KeysRead, Report
+from ottla.common.record.batch import read_header
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import read_header
 from ottla.storage.log.compaction_note import read_compacted_to
 from tests.cluster.compactions import (
     CONFIG,

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
+from ottla.common.record.batch import split_batches, with_header
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches, with_header
 from ottla.storage.log_config import INT64_MAX
 from tests.cluster.compactions import CONFIG, compactor_of, fill, large
 from tests.cluster.replicas.replication.copying import Pair

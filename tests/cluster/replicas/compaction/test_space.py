@@ -4,8 +4,8 @@ import pytest
 
 from ottla.cluster.replicas.compaction.compactor import NEARLY_FULL_INTERVAL_MS
 from ottla.cluster.replicas.compaction.messages import GroupCompacted
+from ottla.common.record.batch import read_header
 from ottla.model.replacing import replace
-from ottla.record.batch import read_header
 from ottla.storage.log.compaction_note import read_compacted_to
 from tests.cluster.compactions import CONFIG, MIB, CompactionsHere, compactor_of, keys_in
 from tests.cluster.small_disk import KEPT, RESERVE, SmallWorld

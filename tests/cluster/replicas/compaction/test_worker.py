@@ -21,8 +21,8 @@ from ottla.cluster.replicas.compaction.worker import (
     ReadThrottle,
     serve,
 )
+from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.limits import MIB
-from ottla.runtime.posix import PosixFileSystem
 from ottla.storage.compaction.space import SegmentPlanned, WritePlanned
 from ottla.storage.segment.transaction_index import TransactionIndex
 from tests.cluster.compactions import job_in

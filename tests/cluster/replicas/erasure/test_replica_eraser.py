@@ -7,16 +7,16 @@ import pytest
 
 from ottla.cluster.replicas.compaction.messages import GroupCompacted, JobFinished
 from ottla.cluster.replicas.erasure.replica_eraser import CACHED_MS, ERASURE_RETRY_MS
-from ottla.erasing.digests import digests_of
+from ottla.common.erasing.digests import digests_of
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.checksum import crc32c
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.erasure_requests import HolderKind
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch
-from ottla.record.checksum import crc32c
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
-from ottla.simulation.machines.disk import SimulatedCrash
 from ottla.storage.log.erasure_note import FILE_NAME, ErasedTo
 from ottla.storage.text_checkpoint import encode_lines
+from simulation.machines.disk import SimulatedCrash
 from tests.batches import batch
 from tests.cluster.compactions import CompactionsHere
 from tests.cluster.replicas.replication.copying import Pair

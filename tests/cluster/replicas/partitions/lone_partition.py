@@ -13,7 +13,7 @@ from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
 from ottla.replication.leader import FollowerFetched, IsrMember, PartitionLeader
-from ottla.simulation.loop import now_ms
+from simulation.loop import now_ms
 from tests.cluster.replicas.rounds.test_round_steps import Follower, Site
 from tests.cluster.world import DIRECTORY, ME, OTHER, UPTIME_MS, Counted, IdleProgress, partition
 from tests.storage.world import NOW_MS, PARTITION, World, batch

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, with_header
 from ottla.model.errors import InvalidTimestampError, OutOfOrderSequenceError
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
 from ottla.replication.follower import LinkOpened
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, receive, until

@@ -12,8 +12,8 @@ import pytest
 from ottla.cluster.replicas.rounds.cycle import Written
 from ottla.cluster.replicas.rounds.journal_writer import GROW_AGAIN_S, JournalWriter
 from ottla.cluster.replicas.rounds.log_syncs import REQUESTS_PER_ROUND_MAX, LogSyncs
-from ottla.runtime.disk_waits import DiskWait
-from ottla.simulation.loop import let_pass, now_ms
+from ottla.common.runtime.disk_waits import DiskWait
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_steps import Stepped
 from tests.virtual_time import Threads, in_virtual_time
 

@@ -9,10 +9,10 @@ import pytest
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.disk_watch import CHECKS_PER_TIMEOUT, DiskWatch
+from ottla.common.runtime.disk_waits import DiskWait
+from ottla.common.runtime.open_files import OpenFiles
 from ottla.model.errors import DiskStalledError
-from ottla.runtime.disk_waits import DiskWait
-from ottla.runtime.open_files import OpenFiles
-from ottla.simulation.machines.disk import SimulatedDisk
+from simulation.machines.disk import SimulatedDisk
 from tests.cluster.world import until
 
 SYNC = DiskWait("a sync", 0)

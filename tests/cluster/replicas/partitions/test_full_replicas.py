@@ -6,7 +6,7 @@ from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
 from ottla.cluster.replicas.partitions.follower import PAUSE_WHILE_FULL_MS
 from ottla.model.errors import DiskFullError
 from ottla.model.limits import KIB
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.replicas.partitions.lone_partition import BOTH, LonePartition, image_of
 from tests.cluster.replicas.partitions.test_partition_roles import leader_sends
 from tests.cluster.world import DIRECTORY, ME, OTHER

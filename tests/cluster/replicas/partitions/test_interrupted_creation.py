@@ -9,7 +9,7 @@ from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
 from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.ids import TopicPartition
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_steps import Stepped
 from tests.cluster.world import ME, OTHER, World, broker
 from tests.virtual_time import in_virtual_time

@@ -13,11 +13,11 @@ from ottla.cluster.replicas.partitions.maintenance import (
     Intervals,
     Maintenance,
 )
+from ottla.common.record.batch import with_header
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import RESTART_POINT_BYTES, TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import with_header
 from ottla.replication.follower import LinkOpened
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
 from tests.backup.test_batches import data, marker

@@ -12,7 +12,7 @@ from ottla.replication.leader import (
     RoundAcknowledged,
     Tick,
 )
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.partitions.lone_partition import DEPOSED, LonePartition
 from tests.cluster.replicas.rounds.test_round_steps import Follower
 from tests.cluster.world import ME, OTHER, UPTIME_MS, IdleProgress

@@ -8,11 +8,11 @@ from ottla.cluster.replicas.rounds.cycle import JournalFull
 from ottla.cluster.replicas.rounds.journal_writer import JournalWriter
 from ottla.cluster.replicas.rounds.log_syncs import LogSyncs
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.worker import WorkerThread
 from ottla.model.archive import Archive
 from ottla.model.errors import NotLeaderOrFollowerError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from ottla.record.batch import split_batches
-from ottla.runtime.worker import WorkerThread
 from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import settle
 from tests.cluster.world import ME, OTHER, START_MS, Counted, until

@@ -9,8 +9,8 @@ from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.replacing import replace
 from ottla.replication.follower import LeaderOutOfRange
 from ottla.replication.leader import Tick
-from ottla.simulation.loop import let_pass
 from ottla.storage.journal.entries import Part
+from simulation.loop import let_pass
 from tests.cluster.replicas.partitions.lone_partition import (
     BOTH,
     DEPOSED,

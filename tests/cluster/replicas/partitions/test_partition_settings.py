@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
+from ottla.common.record.batch import TimestampType
+from ottla.common.record.compression import Codec
 from ottla.model.limits import BATCH_BYTES_MAX
-from ottla.record.batch import TimestampType
-from ottla.record.compression import Codec
 
 
 def settings(broker: dict[str, str] | None = None, **topic: str) -> PartitionSettings:

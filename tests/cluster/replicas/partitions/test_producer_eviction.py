@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.cluster.replicas.partitions.producer_eviction import ProducerEviction
-from ottla.metrics.producers import COUNTED_CLIENTS_MAX, PERIOD_MS, ProducerMeter
+from ottla.common.metrics.producers import COUNTED_CLIENTS_MAX, PERIOD_MS, ProducerMeter
+from ottla.common.runtime.scheduler import work_for
 from ottla.model.producers import VARIOUS
-from ottla.runtime.scheduler import work_for
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER
 from tests.storage.test_producer_budget import budget_of

@@ -7,11 +7,11 @@ import pytest
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory
 from ottla.cluster.replicas.partitions.maintenance import RETENTION_WHILE_FULL_MS
 from ottla.cluster.replicas.partitions.reclaiming import DELETED_KEPT_MAX_MS, URGENT_MS
+from ottla.common.record.batch import RecordBatch, with_header
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
 from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, with_header
 from ottla.replication.follower import LinkOpened
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, World, broker, receive, until

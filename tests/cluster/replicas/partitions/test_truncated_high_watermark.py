@@ -6,9 +6,9 @@ import errno
 import pytest
 
 from ottla.cluster.replicas.partitions.truncation import LogTruncator, PlannedTruncation
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
-from ottla.record.batch import split_batches
 from tests.batches import batch
 from tests.cluster.world import NO_BROKER, START_MS, World
 

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.replicas.partitions.verifier import START_DELAY_MS, Verifier
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.storage.world import PARTITION, World
 
 WEEK_MS = 7 * 86_400_000

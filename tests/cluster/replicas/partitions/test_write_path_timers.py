@@ -10,11 +10,11 @@ from ottla.cluster.replicas.partitions.readers import Readers, Watchlist
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.cluster.replicas.rounds.write_behind import WRITE_BEHIND_BYTES
+from ottla.common.runtime.purgatory import Outcome
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
-from ottla.runtime.purgatory import Outcome
-from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.log_config import INT64_MAX
+from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_timing import CLOCK, Log, watching, writing_behind
 from tests.virtual_time import in_virtual_time
 

@@ -12,7 +12,7 @@ from uuid import UUID
 from ottla.cluster.replicas.partitions.follower import PartitionFetcher
 from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.replicas.replication.replica_fetcher import ReplicaFetcher
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerId, LeaderEpoch, MetadataOffset, Offset, PartitionEpoch, TopicId
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage

@@ -15,10 +15,10 @@ from ottla.cluster.replicas.replication.follower_streams import FollowerStreams
 from ottla.cluster.replicas.rounds.messages import decode_round, is_round
 from ottla.cluster.replicas.rounds.rounds import Rounds
 from ottla.cluster.replicas.rounds.sent import SentRounds
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import OttlaError, error_for
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.image import TopicImage
-from ottla.record.batch import split_batches
 from ottla.storage.journal.entries import parts_in
 from ottla.v1.replication_pb2 import (
     FollowAcknowledgement,

@@ -11,9 +11,9 @@ import pytest
 from ottla.cluster.replicas.replication.replica_fetcher import share_of
 from ottla.cluster.replicas.replication.send_queue import FOLLOW_COLD_READS_MAX
 from ottla.cluster.replicas.replication.throttle import FILL_S, PORTION_BYTES, ByteRate
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import InvalidRequestError
 from ottla.model.limits import FOLLOW_CREDIT_BYTES
-from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair

@@ -10,12 +10,12 @@ from ottla.cluster.replicas.replication.follower_stream import (
 )
 from ottla.cluster.replicas.replication.throttle import ByteRate
 from ottla.cluster.replicas.rounds.rounds import Rounds
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import InvalidRequestError, UnknownTopicIdError
 from ottla.model.limits import LOGS_PER_DIRECTORY_MAX
 from ottla.replication.leader import IsrMember
-from ottla.runtime.system_clock import SystemClock
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition, FollowRequest, FollowResponse
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.replicas.replication.calls import End
 from tests.cluster.replicas.replication.following import turns
 from tests.cluster.world import OTHER

@@ -7,6 +7,7 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import (
     BrokerNotAvailableError,
     FencedLeaderEpochError,
@@ -19,7 +20,6 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset, PartitionEpoch
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from ottla.replication.leader import Tick
 from ottla.storage.format import segment_file
 from tests.batches import batch

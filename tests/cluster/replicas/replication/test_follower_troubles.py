@@ -4,8 +4,8 @@ import errno
 
 import pytest
 
+from ottla.common.record.batch import RecordBatch, restamped, with_header
 from ottla.model.errors import InvalidRequestError, NotLeaderOrFollowerError
-from ottla.record.batch import RecordBatch, restamped, with_header
 from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.world import ME, OTHER, START_MS, receive, until

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import (
     BrokerNotAvailableError,
     ClusterAuthorizationError,
@@ -17,7 +18,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerEpoch, BrokerId, Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from ottla.v1.replication_pb2 import FollowRequest
 from tests.cluster.replicas.replication.calls import End
 from tests.cluster.replicas.replication.following import THIRD, Leading, append, turns

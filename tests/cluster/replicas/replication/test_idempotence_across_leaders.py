@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import ME, OTHER, START_MS, error_of, until

@@ -7,10 +7,10 @@ import pytest
 from ottla.cluster.api.services import FetchLimits, PartitionToFetch
 from ottla.cluster.replicas.rounds.incoming import UNAPPLIED_BYTES_MAX, IncomingRounds
 from ottla.cluster.replicas.rounds.write_behind import WriteBehind
+from ottla.common.record.batch import RecordBatch, restamped, split_batches
 from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from ottla.record.batch import RecordBatch, restamped, split_batches
 from ottla.storage.journal.entries import NO_EPOCH, Part, log_key
 from tests.batches import batch
 from tests.cluster.replicas.replication.copying import ORDERS, Pair

@@ -18,8 +18,9 @@ from ottla.cluster.replicas.replication.replica_fetcher import LINK_IDLE_MS, Rep
 from ottla.cluster.replicas.rounds.incoming import IncomingRounds
 from ottla.cluster.replicas.rounds.messages import ROUND_ROW, encode_round
 from ottla.cluster.replicas.rounds.write_behind import WriteBehind
-from ottla.config.addresses import Address
-from ottla.config.listeners import REPLICATION_NAMES
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.listeners import REPLICATION_NAMES
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.administration import LinkFailure
 from ottla.model.errors import BrokerNotAvailableError, StorageError
 from ottla.model.ids import TopicPartition
@@ -27,10 +28,9 @@ from ottla.model.image import ClusterImage, GrpcEndpoint
 from ottla.model.limits import FOLLOW_CREDIT_BYTES, PARTITIONS_PER_REQUEST_MAX
 from ottla.model.replacing import replace
 from ottla.replication.follower import Acknowledge, Begin, LinkClosed, LinkOpened
-from ottla.runtime.system_clock import SystemClock
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.storage.journal.entries import Part
 from ottla.v1.replication_pb2 import FollowRequest
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.replicas.replication.calls import End
 from tests.cluster.replicas.replication.following import THIRD
 from tests.cluster.world import DIRECTORY, ME, OTHER, broker

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from ottla.cluster.replicas.replication.divergence import divergence
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import LeaderEpoch, Offset
-from ottla.record.batch import split_batches
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.log import PartitionLog
 from tests.batches import batch

@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import DiskFullError, OttlaError
 from ottla.model.ids import NO_BROKER, BrokerEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
 from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.replicas.replication.following import turns

@@ -12,7 +12,7 @@ from ottla.cluster.replicas.replication.send_queue import (
     SendQueue,
 )
 from ottla.cluster.replicas.replication.throttle import ByteRate
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 
 class Progress:

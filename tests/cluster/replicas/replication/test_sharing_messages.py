@@ -22,8 +22,8 @@ from ottla.cluster.replicas.replication.send_queue import (
 from ottla.cluster.replicas.replication.throttle import ByteRate
 from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, MIB
 from ottla.replication.leader import IsrMember
-from ottla.simulation.loop import let_pass, run_in_virtual_time
 from ottla.v1.replication_pb2 import FollowPartition
+from simulation.loop import let_pass, run_in_virtual_time
 from tests.batches import batch
 from tests.cluster.world import OTHER
 

@@ -9,7 +9,7 @@ from ottla.cluster.replicas.rounds.log_syncs import (
     CONTENDED_WRITE_S,
     SYNC_THREADS,
 )
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.replicas.rounds.test_round_steps import LARGE, Site
 from tests.storage.world import batch
 from tests.virtual_time import in_virtual_time

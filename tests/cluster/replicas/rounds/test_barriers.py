@@ -9,7 +9,7 @@ from ottla.cluster.replicas.rounds.incoming import ReceivedRound
 from ottla.cluster.replicas.rounds.journal_checkpoints import JOURNAL_PARTS_MAX
 from ottla.model.errors import StorageError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
-from ottla.simulation.loop import let_pass
+from simulation.loop import let_pass
 from tests.cluster.replicas.rounds.test_round_steps import LARGE, Hosted, Site
 from tests.virtual_time import in_virtual_time
 

@@ -7,10 +7,10 @@ import asyncio
 import pytest
 
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
+from ottla.common.runtime.purgatory import Outcome
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import StorageError, ThrottlingQuotaExceededError
 from ottla.model.ids import TopicPartition
-from ottla.runtime.purgatory import Outcome
-from ottla.runtime.system_clock import SystemClock
 from tests.cluster.world import UPTIME_MS, ManualClock
 
 WEB, MAIL = TopicPartition("web", 0), TopicPartition("mail", 0)

@@ -14,8 +14,8 @@ from ottla.cluster.replicas.rounds.outgoing import WAIT_MAX_S
 from ottla.cluster.replicas.rounds.rounds import JOURNAL_ENTRY_BYTES_MAX, Rounds
 from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX, WRITE_BEHIND_INTERVAL_MS
-from ottla.simulation.loop import let_pass
 from ottla.storage.journal.contents import read_journal
+from simulation.loop import let_pass
 from tests.storage.test_journal import DATA, grown, new_disk
 from tests.storage.world import World, batch
 from tests.virtual_time import Threads, in_virtual_time

@@ -15,13 +15,13 @@ from ottla.cluster.replicas.rounds.incoming import (
 from ottla.cluster.replicas.rounds.journal_writer import JournalWriter
 from ottla.cluster.replicas.rounds.log_flushes import LogFlushes
 from ottla.cluster.replicas.rounds.write_behind import WRITE_BEHIND_BYTES, WriteBehind
+from ottla.common.runtime.purgatory import Outcome
+from ottla.common.runtime.scheduler import PAUSE_MAX_S, Work, running_scheduler
 from ottla.model.errors import DiskFullError, StorageError, ThrottlingQuotaExceededError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
-from ottla.runtime.purgatory import Outcome
-from ottla.runtime.scheduler import PAUSE_MAX_S, Work, running_scheduler
-from ottla.simulation.loop import let_pass, now_ms
 from ottla.storage.journal.entries import Part
 from ottla.storage.log_config import LogConfig
+from simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 CLOCK = SimpleNamespace(now_ms=now_ms)

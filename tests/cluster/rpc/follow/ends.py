@@ -12,11 +12,11 @@ from ottla.cluster.rpc.follow.dialing import LeaderDialer
 from ottla.cluster.rpc.follow.port import ReplicationPort
 from ottla.cluster.rpc.follow.servicer import ReplicationServicer
 from ottla.cluster.rpc.guard import BrokerGuard
-from ottla.config.addresses import Address
-from ottla.config.broker_config import TlsConfig
+from ottla.common.config.addresses import Address
+from ottla.common.config.brokers.broker_config import TlsConfig
+from ottla.common.security.certificate_files import CertificateFiles
 from ottla.model.errors import BrokerNotAvailableError, InvalidRequestError, StaleBrokerEpochError
 from ottla.model.limits import REQUEST_BYTES_MAX
-from ottla.security.certificate_files import CertificateFiles
 from tests.security.issuing import issue
 
 HOST = "127.0.0.1"

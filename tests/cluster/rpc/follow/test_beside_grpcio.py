@@ -6,9 +6,9 @@ import grpc
 import pytest
 
 from ottla.cluster.rpc.follow.dialing import WINDOW_BYTES
+from ottla.common.security.broker_secret import BrokerSecret
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.limits import KIB, MIB
-from ottla.security.broker_secret import BrokerSecret
 from tests.cluster.rpc.follow.ends import LEADER, REJECTION, GrpcioFollower, echoed, wall_ms
 from tests.polling import until
 

@@ -11,10 +11,10 @@ from ottla.cluster.rpc.channels import CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, PIN
 from ottla.cluster.rpc.follow import framing
 from ottla.cluster.rpc.follow.connection import TICK_MS, Patience
 from ottla.cluster.rpc.follow.dialing import CallToLeader, LeaderDialer
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
 from ottla.testing.broker_process import free_port
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.rpc.follow.ends import HOST, LEADER, echoed
 from tests.cluster.rpc.follow.test_framing import frame
 from tests.polling import until

@@ -8,7 +8,7 @@ from h2.connection import H2Connection
 from h2.events import RequestReceived
 
 from ottla.cluster.replicas.replication.link_status import LinkStatus
-from ottla.config.addresses import Address
+from ottla.common.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError
 from tests.cluster.rpc.follow.ends import HOST, LEADER, echoed
 from tests.polling import until

@@ -1,8 +1,8 @@
 """Whole brokers, in virtual time, agree on a topic's hash, also while some of them are down."""
 
 from ottla.cluster.api.publish import Publication, RecordToPublish
+from ottla.common.record.key_hash import crc32_partition, partition_for_key
 from ottla.model.ids import TopicPartition
-from ottla.record.key_hash import crc32_partition, partition_for_key
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
 

@@ -10,11 +10,11 @@ import pytest
 import pytest_asyncio
 
 from ottla.client import Admin, Consumer, Keys, Producer, SchemaMismatchError, blocking
+from ottla.common.record.key_hash import crc32_partition, partition_for_key
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.model import Schema, SchemaType
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidRecordError
-from ottla.record.key_hash import crc32_partition, partition_for_key
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.model import Schema, SchemaType
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
 from tests.grpc_api.running_broker import RunningBroker
 from tests.polling import until

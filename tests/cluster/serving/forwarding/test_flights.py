@@ -10,7 +10,7 @@ from ottla.cluster.serving.forwarding.flights import (
     PAUSE_REQUESTS_MIN,
     Flights,
 )
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 

@@ -8,6 +8,7 @@ import pytest
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.serving.forwarding.forwarder import BrokerForwarder
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import (
     BrokerNotAvailableError,
     CorruptMessageError,
@@ -19,7 +20,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
-from ottla.runtime.system_clock import SystemClock
 from tests.batches import batch as raw_batch
 
 WEB = [TopicPartition("web", number) for number in range(20)]

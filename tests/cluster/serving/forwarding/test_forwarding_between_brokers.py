@@ -4,8 +4,8 @@ import pytest
 
 from ottla.cluster.rpc.forwarding import RUN_RESPONSE_TIMEOUT_MS
 from ottla.cluster.serving.forwarding.leader import Run
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import BrokerNotAvailableError
-from ottla.record.builder import BatchBuilder
 from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
 

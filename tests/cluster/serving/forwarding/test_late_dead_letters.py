@@ -5,11 +5,11 @@ import pytest
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.subscribe import Acknowledgements, SubscribeRequest
 from ottla.cluster.serving.forwarding.copy_gate import HOLD_MS
+from ottla.common.record.records import iterate_records
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
-from ottla.record.records import iterate_records
-from ottla.simulation.checks.checker import read_whole_log
+from simulation.checks.checker import read_whole_log
 from tests.batches import batch
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import begin, do, poll_at
 from tests.simulation.small_cluster import running_cluster

@@ -12,12 +12,12 @@ from ottla.cluster.serving.keys.indexes import KeyIndexes
 from ottla.cluster.serving.keys.leader import LocalKeys
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
 from ottla.cluster.serving.services.produce import BrokerProduceService
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
+from ottla.common.runtime.scheduler import Scheduler
+from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.publishers import publisher_id
-from ottla.record.batch import RecordBatch
-from ottla.record.builder import BatchBuilder
-from ottla.record.transaction_markers import MarkerRecord, marker_batch
-from ottla.runtime.scheduler import Scheduler
-from ottla.runtime.tasks import TaskSupervisor
 from ottla.storage.keys.index_file import Connections, IndexFile
 from ottla.storage.keys.listing import FIRST_DIGEST
 from tests.batches import TIMESTAMP_MS, batch

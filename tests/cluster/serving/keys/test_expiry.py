@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.cluster.replicas.partitions.settings import KEY_SWEEP_MIN_MS
-from ottla.config.share_settings import KEEP_UNFINISHED
+from ottla.common.config.brokers.share_settings import KEEP_UNFINISHED
 from ottla.model.errors import ConflictError
 from ottla.model.keys import ABSENT
 from tests.cluster.serving.keys.leading import KeyPair, request, started

@@ -11,6 +11,10 @@ import pytest
 from ottla.cluster.serving.keys.index import IndexContext
 from ottla.cluster.serving.keys.indexes import KeyIndexes
 from ottla.cluster.serving.keys.sizes import KeyIndexSizes
+from ottla.common.record.compression import Codec
+from ottla.common.runtime.databases import open_database
+from ottla.common.runtime.posix import PosixFileSystem
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import (
     DiskFullError,
     NotLeaderOrFollowerError,
@@ -18,10 +22,6 @@ from ottla.model.errors import (
     StorageError,
 )
 from ottla.model.replacing import replace
-from ottla.record.compression import Codec
-from ottla.runtime.databases import open_database
-from ottla.runtime.posix import PosixFileSystem
-from ottla.runtime.system_clock import SystemClock
 from ottla.storage.keys.entries import ALL_OFFSETS, Entry, digest
 from ottla.storage.keys.index_file import Connections, IndexFile
 from ottla.storage.keys.listing import FIRST_DIGEST

@@ -13,6 +13,10 @@ from ottla.cluster.serving.keys.routing import KeyRouter
 from ottla.cluster.serving.keys.service import BrokerKeysService, KeysHost
 from ottla.cluster.serving.subscribe.calls import AppendOutcome, KeyRecords
 from ottla.cluster.serving.subscribe.peers import Peers
+from ottla.common.record.batch import read_header
+from ottla.common.record.compression import Codec
+from ottla.common.record.records import Record
+from ottla.common.runtime.response_memory import ResponseMemory
 from ottla.model.errors import (
     BrokerNotAvailableError,
     ConcurrentTransactionsError,
@@ -27,10 +31,6 @@ from ottla.model.errors import (
     TopicReplacedError,
 )
 from ottla.model.keys import ABSENT
-from ottla.record.batch import read_header
-from ottla.record.compression import Codec
-from ottla.record.records import Record
-from ottla.runtime.response_memory import ResponseMemory
 from tests.cluster.no_quotas import NoQuotas
 from tests.polling import until
 

@@ -8,6 +8,9 @@ from ottla.cluster.api.keys import HistoryRange
 from ottla.cluster.serving.keys.admission import KeyAdmission
 from ottla.cluster.serving.keys.leader import LeaderLimits
 from ottla.cluster.serving.keys.leader_partition import IDLE_MS
+from ottla.common.record.compression import Codec
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.runtime.decoding import INLINE_BYTES_MAX
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     ConflictError,
@@ -21,9 +24,6 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.keys import ABSENT
-from ottla.record.compression import Codec
-from ottla.record.key_hash import partition_for_key
-from ottla.runtime.decoding import INLINE_BYTES_MAX
 from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.serving.keys.leading import LAG_OFFSETS, KeyPair, request, started
 from tests.cluster.world import ME, OTHER, BusyReaders, until

@@ -22,6 +22,11 @@ from ottla.cluster.serving.publish.stream import STREAM_BYTES_MAX
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.cluster.serving.services.client_rates import QuotaWindows
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
+from ottla.common.record.batch import RecordBatch
+from ottla.common.record.key_hash import partition_for_key
+from ottla.common.record.records import iterate_records
+from ottla.common.runtime.scheduler import SLICE_S, Scheduler
+from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import (
     InvalidRecordError,
     InvalidRequestError,
@@ -35,11 +40,6 @@ from ottla.model.errors import (
 )
 from ottla.model.image import ClusterImage, PartitionImage, QuotaEntity, TopicImage
 from ottla.model.limits import MIB
-from ottla.record.batch import RecordBatch
-from ottla.record.key_hash import partition_for_key
-from ottla.record.records import iterate_records
-from ottla.runtime.scheduler import SLICE_S, Scheduler
-from ottla.runtime.system_clock import SystemClock
 from tests.cluster.world import ManualClock
 from tests.polling import until
 

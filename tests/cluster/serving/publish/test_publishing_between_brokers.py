@@ -3,9 +3,9 @@
 import pytest
 
 from ottla.cluster.api.publish import Publication, RecordToPublish
+from ottla.common.record.key_hash import partition_for_key
 from ottla.controller.requests import NewPartitions
 from ottla.model.ids import TopicPartition
-from ottla.record.key_hash import partition_for_key
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import do
 from tests.simulation.small_cluster import running_cluster
 

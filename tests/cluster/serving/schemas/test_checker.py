@@ -7,10 +7,14 @@ import signal
 import pytest
 
 from ottla.cluster.serving.schemas.checker import ProcessSchemaChecker
+from ottla.common.schemas import checks
+from ottla.common.schemas.errors import (
+    InvalidSchemaError,
+    SchemaCheckerUnavailableError,
+    SchemaLimitError,
+)
+from ottla.common.schemas.model import CompatibilityLevel, SchemaVersion
 from ottla.model.limits import MIB
-from ottla.schemas import checks
-from ottla.schemas.errors import InvalidSchemaError, SchemaCheckerUnavailableError, SchemaLimitError
-from ottla.schemas.model import CompatibilityLevel, SchemaVersion
 from tests.polling import until
 from tests.schemas.formats import avro, json_schema, proto3
 

@@ -12,6 +12,7 @@ from ottla.cluster.serving.services.archives import (
     PROGRESS_INTERVAL_MS,
     BrokerArchivesService,
 )
+from ottla.common.runtime.objects import StoreUnavailableError
 from ottla.model.archive_repair import ArchiveCheck, Piece
 from ottla.model.errors import (
     InvalidUpdateVersionError,
@@ -20,8 +21,7 @@ from ottla.model.errors import (
     UnknownTopicIdError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.runtime.objects import StoreUnavailableError
-from ottla.simulation.loop import let_pass, now_ms
+from simulation.loop import let_pass, now_ms
 from tests.virtual_time import in_virtual_time
 
 OBJECTS = 30

@@ -12,12 +12,12 @@ from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.services import PartitionToAppend
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.cluster.serving.access.records import AuthorizedProduceService
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import TopicAuthorizationError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from ottla.model.replacing import replace
-from ottla.runtime.memory import memory_budget
 
 
 class Metadata:

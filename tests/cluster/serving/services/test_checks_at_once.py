@@ -8,10 +8,10 @@ from ottla.cluster.serving.services.batch_preparation import (
     BYTES_CHECKED_AT_ONCE_MAX,
     RECORDS_CHECKED_AT_ONCE_MAX,
 )
+from ottla.common.record.compression import Codec
+from ottla.common.schemas.codec.framing import prefix_of
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.replacing import replace
-from ottla.record.compression import Codec
-from ottla.schemas.codec.framing import prefix_of
 from tests.batches import batch
 from tests.cluster.serving.services.test_produce_edges import service_of
 from tests.cluster.world import error_of, to_append

@@ -20,7 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.limits import TOPICS_PER_REQUEST_MAX
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.quorum.controller.control_plane import (
     ME,
     ControlPlane,

@@ -8,9 +8,9 @@ import pytest
 
 from ottla.cluster.api.admin import DescribedConfig
 from ottla.cluster.serving.services.configs import BrokerConfigsService
-from ottla.config.broker_config import broker_config
-from ottla.config.settings import SETTINGS
-from ottla.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
+from ottla.common.config.brokers.broker_config import broker_config
+from ottla.common.config.brokers.settings import SETTINGS
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 from ottla.controller.topics import TopicDefaults
 from ottla.model.administration import (
     ConfigChange,

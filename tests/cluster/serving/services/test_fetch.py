@@ -8,6 +8,8 @@ from uuid import UUID
 import pytest
 
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.disk_waits import DiskWait
 from ottla.model.errors import (
     DiskStalledError,
     FencedLeaderEpochError,
@@ -22,8 +24,6 @@ from ottla.model.errors import (
 from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, FETCH_WAIT_MAX_MS
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.runtime.disk_waits import DiskWait
 from ottla.storage.format import segment_file
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, until

@@ -9,6 +9,7 @@ import pytest
 
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
 from ottla.cluster.serving.services.fetch_stream import BrokerFetchStream
+from ottla.common.record.batch import split_batches
 from ottla.model.errors import (
     BrokerNotAvailableError,
     InvalidRequestError,
@@ -19,7 +20,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import FETCH_CREDIT_BYTES_MAX, PARTITIONS_PER_REQUEST_MAX
-from ottla.record.batch import split_batches
 from ottla.storage.format import segment_file
 from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World

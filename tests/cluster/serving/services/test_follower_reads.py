@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched, PartitionToFetch
+from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.model.errors import (
     FencedLeaderEpochError,
     NotLeaderOrFollowerError,
@@ -17,7 +18,6 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.replication.follower import LinkOpened
 from tests.batches import batch
 from tests.cluster.replicas.replication.following import THIRD, Leading

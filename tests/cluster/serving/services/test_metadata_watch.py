@@ -26,7 +26,7 @@ from ottla.model.ids import (
 )
 from ottla.model.image import BrokerImage, ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 
 
 def partition(leader: int = 1, epoch: int = 0) -> PartitionImage:

@@ -5,6 +5,8 @@ import pytest
 from ottla.cluster.api.transactions import TransactionMarker
 from ottla.cluster.coordination.transactions.transaction_markers import changes_state
 from ottla.cluster.replicas.partitions.mirror_watch import MARK_INTERVAL_MS, MirrorWatch
+from ottla.common.record.batch import split_batches
+from ottla.common.record.rewriting import gap
 from ottla.model.errors import (
     LeaderNotAvailableError,
     OffsetOutOfRangeError,
@@ -14,8 +16,6 @@ from ottla.model.errors import (
 from ottla.model.limits import MIB
 from ottla.model.mirroring import MirrorReport
 from ottla.model.transactions import ProducerIdentity
-from ottla.record.batch import split_batches
-from ottla.record.rewriting import gap
 from tests.backup.test_batches import data, placed
 from tests.backup.test_service import COPY, Restoring
 

@@ -9,10 +9,10 @@ import pytest
 
 from ottla.cluster.api.services import FirstFrom, OffsetFound, OffsetToFind, SpecialPosition
 from ottla.cluster.serving.services.offsets import HIGH_WATERMARK
+from ottla.common.runtime.disk_waits import DiskWait
 from ottla.model.errors import DiskStalledError, InvalidRequestError, OttlaError, StorageError
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import MIB, PARTITIONS_PER_REQUEST_MAX
-from ottla.runtime.disk_waits import DiskWait
 from tests.batches import batch
 from tests.cluster.quorum.controller.control_plane import code, codes
 from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, BusyReaders, World

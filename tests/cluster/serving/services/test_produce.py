@@ -7,6 +7,8 @@ import errno
 import pytest
 
 from ottla.cluster.api.services import PartitionAppended, PartitionToAppend
+from ottla.common.record.batch import RecordBatch, split_batches, with_header
+from ottla.common.record.compression import Codec, compress
 from ottla.model.errors import (
     CorruptMessageError,
     DiskFullError,
@@ -32,8 +34,6 @@ from ottla.model.limits import (
     TAIL_APPEND_BYTES_MAX,
 )
 from ottla.model.replacing import replace
-from ottla.record.batch import RecordBatch, split_batches, with_header
-from ottla.record.compression import Codec, compress
 from tests.batches import batch
 from tests.cluster.world import (
     ME,

@@ -12,6 +12,8 @@ from ottla.cluster.serving.services.produce import (
     PRODUCE_TIMEOUT_DEFAULT_MS,
     BrokerProduceService,
 )
+from ottla.common.schemas.codec.framing import prefix_of
+from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model.errors import (
     InvalidRecordError,
     NotEnoughReplicasAfterAppendError,
@@ -25,8 +27,6 @@ from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import PUBLISHER_ID_MIN
 from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from ottla.schemas.codec.framing import prefix_of
-from ottla.schemas.required_ids import UnknownSchemaIdError
 from tests.batches import batch
 from tests.cluster.world import ME, OTHER, error_of, to_append
 

@@ -4,8 +4,8 @@ import random
 
 import pytest
 
+from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import InvalidTimestampError
-from ottla.record.builder import BatchBuilder
 from tests.cluster.world import START_MS
 
 HOUR_MS = 3_600_000

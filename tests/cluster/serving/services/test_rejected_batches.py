@@ -8,6 +8,7 @@ import pytest
 from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.cluster.serving.services.rejected_batches import AWAITED_MS, RejectedBatches
 from ottla.cluster.serving.services.throttled_records import ThrottledProduceService
+from ottla.common.runtime.memory import memory_budget
 from ottla.model.errors import (
     ConcurrentTransactionsError,
     MessageTooLargeError,
@@ -23,7 +24,6 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.model.replacing import replace
-from ottla.runtime.memory import memory_budget
 from tests.batches import batch
 from tests.cluster.serving.services.test_produce_edges import service_of
 from tests.cluster.world import ME, OTHER, to_append

@@ -3,12 +3,12 @@
 import asyncio
 
 from ottla.cluster.api.services import FetchLimits
+from ottla.common.record.batch import split_batches
+from ottla.common.runtime.response_memory import ResponseMemory
+from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches
-from ottla.runtime.response_memory import ResponseMemory
-from ottla.runtime.scheduler import Work, running_scheduler
 from tests.batches import batch
 from tests.cluster.serving.services.test_fetch import at, bases, fetch, fetched
 

@@ -28,7 +28,7 @@ from ottla.model.limits import (
     TOPIC_NAME_CHARACTERS_MAX,
     TOPICS_PER_REQUEST_MAX,
 )
-from ottla.simulation.loop import let_pass, now_ms, run_in_virtual_time
+from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.quorum.controller.control_plane import (
     ControlPlane,
     Hosted,

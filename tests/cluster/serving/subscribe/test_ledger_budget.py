@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.cluster.serving.subscribe.ledger import Ledger, LedgerBudget
-from ottla.record.records import Record
+from ottla.common.record.records import Record
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import (
     GROUP,
     QUEUE,

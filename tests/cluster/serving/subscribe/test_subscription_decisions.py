@@ -5,10 +5,10 @@ import pytest
 from ottla.cluster.serving.subscribe.demand import Demand
 from ottla.cluster.serving.subscribe.ledger import Ledger
 from ottla.cluster.serving.subscribe.progress import REVOCATION_SILENCE_MAX_MS, Progress
+from ottla.common.record.records import Record
+from ottla.common.record.subscription_ids import decode_position, encode_epochs, join_offsets
+from ottla.common.record.varint import encode
 from ottla.model.errors import InvalidRequestError
-from ottla.record.records import Record
-from ottla.record.subscription_ids import decode_position, encode_epochs, join_offsets
-from ottla.record.varint import encode
 
 
 def delivered(*offsets):

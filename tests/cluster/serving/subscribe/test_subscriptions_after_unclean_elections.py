@@ -4,11 +4,11 @@ import pytest
 
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.subscribe import SubscribeRequest
+from ottla.common.record.subscription_ids import decode_position, join_offsets
+from ottla.common.record.varint import encode
 from ottla.controller.requests import CreateTopics, ElectLeaders, NewTopic
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.subscription_ids import decode_position, join_offsets
-from ottla.record.varint import encode
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import (
     Subscriber,
     do,

@@ -9,15 +9,15 @@ from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.subscribe import Acknowledgements, FromTime, Start, SubscribeRequest
 from ottla.cluster.serving.subscribe.progress import REVOCATION_SILENCE_MAX_MS
 from ottla.cluster.serving.subscribe.service import ISOLATION_MAX_MS
+from ottla.common.record.batch import split_batches, with_header
+from ottla.common.record.builder import BatchBuilder
+from ottla.common.record.compression import Codec
 from ottla.controller.requests import CreatePartitions, NewPartitions
 from ottla.coordinator.requests import DescribeConsumerGroup, LeaveGroup, LeavingMember
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from ottla.record.batch import split_batches, with_header
-from ottla.record.builder import BatchBuilder
-from ottla.record.compression import Codec
-from ottla.simulation.world import Violation
+from simulation.world import Violation
 from tests.simulation.small_cluster import running_cluster
 
 pytestmark = pytest.mark.slow

@@ -1,0 +1,1 @@
+"""HTTP: ``port`` is the server, and ``api`` has the JSON APIs that it serves."""

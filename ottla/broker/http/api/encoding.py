@@ -1,0 +1,152 @@
+"""Writes delivered records as JSON, and as server-sent events, without loss.
+
+A value that is JSON is embedded as it is stored and never parsed into numbers, so large integers
+and repeated names survive. Each record is one line: text is escaped, other bytes are base64, and
+the line breaks of embedded JSON become spaces, with the exact text beside it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import chain, count, islice, repeat
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+from msgspec import UNSET, Raw, UnsetType
+
+from ottla.broker.http.api.decoding import why_not_json
+from ottla.broker.http.api.messages import Format, Header, PollResponse, ReceivedRecord
+from ottla.broker.http.port.errors import JSON
+from ottla.broker.http.port.events import event
+from ottla.cluster.api.subscribe import Delivery
+from ottla.model.limits import MIB
+
+if TYPE_CHECKING:
+    from ottla.broker.http.api.converting import DecodedParts
+
+EVENT_ID_CHARACTERS_MAX: Final = 1_024
+"""A position grows with the partitions of its topic. If it is longer than this, only the last event
+of a delivery has an id, or the ids would cost more than the records.
+"""
+
+INSPECTED_BYTES_MAX: Final = 1 * MIB
+"""Finding the type of a larger value would hold the event loop too long."""
+
+_NULL: Final = Raw(b"null")
+_CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
+"""Marks binary data, which would grow sixfold as text. Log lines may have escape (0x1b)."""
+_LINE_BREAKS_TO_SPACES: Final = bytes.maketrans(b"\r\n", b"  ")
+
+_encode: Final = msgspec.json.Encoder().encode
+
+
+def poll_response(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None = None
+) -> Iterator[bytes]:
+    """Yield the body of the response to a poll, with a piece for each record."""
+    empty = _encode(PollResponse([], delivery.position, delivery.ack_id or UNSET))
+    records_at = empty.index(b"[]") + 1
+    yield empty[:records_at]
+    for index, record in enumerate(received_records(delivery, form, decoded)):
+        yield b"," + _encode(record) if index else _encode(record)
+    yield empty[records_at:] + b"\n"
+
+
+def subscribed_event(delivery: Delivery) -> bytes:
+    """Return the first event of a stream, whose id fixes where the stream starts."""
+    data = _encode({"position": delivery.position})
+    return event(data, name="subscribed", event_id=delivery.position)
+
+
+def record_events(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None = None
+) -> Iterator[bytes]:
+    """Yield an event for each record, whose id is the position after it."""
+    if not (record_count := delivery.record_count):
+        yield event(None, event_id=delivery.position)
+        return
+    is_short = len(delivery.position) <= EVENT_ID_CHARACTERS_MAX
+    earlier_ids = islice(delivery.positions() if is_short else repeat(""), record_count - 1)
+    ids = chain(earlier_ids, [delivery.position])
+    for record, event_id in zip(received_records(delivery, form, decoded), ids, strict=True):
+        yield event(_encode(record), event_id=event_id)
+
+
+def received_records(
+    delivery: Delivery, form: Format, decoded: DecodedParts | None
+) -> Iterator[ReceivedRecord]:
+    """Yield the records of a delivery in their JSON form."""
+    ack_ids, indexes = iter(delivery.ack_ids()), count()
+    for part in delivery.parts:
+        for record in part.records:
+            key, key_base64 = _text_or_bytes(record.key, form)
+            received = ReceivedRecord(
+                partition=part.partition,
+                offset=record.offset,
+                timestamp_ms=record.timestamp_ms,
+                key=key,
+                key_base64=key_base64,
+                headers=[
+                    Header(name, *_text_or_bytes(value, form)) for name, value in record.headers
+                ],
+                ack_id=next(ack_ids) or UNSET,
+                delivery_count=part.delivery_count or UNSET,
+            )
+            _set_value(received, record.value, form)
+            if decoded:
+                _set_decoded(received, decoded, next(indexes))
+            yield received
+
+
+def media_type_of(value: bytes) -> str:
+    """Return the content type of a value that is a whole body. Browsers run none of these."""
+    if len(value) > INSPECTED_BYTES_MAX or _text_or_bytes(value, "text")[0] is UNSET:
+        return "application/octet-stream"
+    return "text/plain; charset=utf-8" if why_not_json(value) else JSON
+
+
+def _set_decoded(received: ReceivedRecord, decoded: DecodedParts, index: int) -> None:
+    problems = []
+    for part in ("key", "value"):
+        if (found := decoded.get((index, part))) is None:
+            continue
+        if found.json is None:
+            problems.append(f"the {part} names schema {found.schema_id}: {found.problem}")
+        else:
+            is_number = isinstance(found.schema_id, int)
+            setattr(
+                received,
+                f"{part}_schema_id",
+                found.schema_id if is_number else str(found.schema_id),
+            )
+            setattr(received, f"{part}_decoded", Raw(found.json))
+    received.schema_error = "; ".join(problems) or UNSET
+
+
+def _set_value(received: ReceivedRecord, value: bytes | None, form: Format) -> None:
+    if value is not None and form == "auto" and why_not_json(value) is None:
+        line = value.translate(_LINE_BREAKS_TO_SPACES).strip()
+        if line != b"null":  # that stands for a null value
+            received.value = Raw(line)
+            # For 'ottla produce --json', a string alone would be text without its quotes.
+            if line == value and not line.startswith(b'"'):
+                return
+    text, received.value_base64 = _text_or_bytes(value, form)
+    if text is None:
+        received.value = _NULL
+    else:
+        received.value_text = text
+
+
+def _text_or_bytes(
+    data: bytes | None, form: Format
+) -> tuple[str | UnsetType | None, bytes | UnsetType]:
+    if data is None:
+        return None, UNSET
+    if form == "base64" or _CONTROL_CHARACTER.search(data):
+        return UNSET, data
+    try:
+        return data.decode(), UNSET
+    except UnicodeDecodeError:
+        return UNSET, data

@@ -1,0 +1,1 @@
+"""``ottla log``: dumps and verifies log files."""

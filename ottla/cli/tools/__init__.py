@@ -1,1 +1,0 @@
-"""`ottla log`, `ottla certs` and `ottla simulate`."""
