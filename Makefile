@@ -18,7 +18,7 @@ PYTEST := $(PY) -m pytest -q --no-skips
 # If pytest found its plugins itself, it would rewrite the assertions in all of ottla, which is one.
 PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesispytest -p ottla.testing.plugin
 # These have targets of their own.
-APART := browser buckets comparison containers deploy eventsourcing migration monitoring servers streams tidy
+APART := eventsourcing streams $(addprefix checks/,browser buckets comparison containers deploy migration monitoring servers tidy)
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 # For compat.system_packages. A target installs or looks for all that it needs, because .ci/full runs it alone.
 JAVA := javac mvn
@@ -121,59 +121,59 @@ faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flood
 
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
 	@$(PY) -m compat.system_packages curl jq npm go $(JAVA) || [ $$? = 77 ]
-	@$(PYTEST) tests/containers
+	@$(PYTEST) tests/checks/containers
 
 .PHONY: deploy
 deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba; ONLY=test_chart
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
 	@scripts/setup-deploy || [ $$? = 77 ]
-	@$(PYTEST) --slowest 10 tests/deploy -k "$(ONLY)"
+	@$(PYTEST) --slowest 10 tests/checks/deploy -k "$(ONLY)"
 
 .PHONY: migration
 migration: $(READY)  ## docs/migration.md from Apache Kafka 4 and 3, under load and with kills; needs Java and Maven; ONLY=kafka-4
-	@$(PYTEST) tests/migration -k "$(ONLY)"
+	@$(PYTEST) tests/checks/migration -k "$(ONLY)"
 
 .PHONY: buckets seaweedfs
 buckets: $(READY)    ## backups and the archive in SeaweedFS and Azurite; needs micromamba and npm
 	@scripts/setup-buckets azurite || [ $$? = 77 ]
-	@$(PYTEST) tests/buckets
+	@$(PYTEST) tests/checks/buckets
 
 seaweedfs: $(READY)  ## an S3 store on loopback to try buckets with, until Ctrl-C; needs micromamba
 	@scripts/setup-buckets
 	@$(PY) -m compat.object_stores
 
 fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
-	@$(PY) -m tests.wire.fuzz --seconds 15
+	@$(PY) -m tests.common.wire.fuzz --seconds 15
 
 .PHONY: journeys
 journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQL, Java and Maven; SEED=1 TABLES=100 ONLY=NUMBER BASE=DIRECTORY
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
-	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.journeys \
+	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.checks.journeys \
 	  $(if $(SEED),--seed $(SEED)) $(if $(TABLES),--tables $(TABLES)) $(if $(ONLY),--only $(ONLY))
 
 .PHONY: table-migrations
 table-migrations: $(READY) ## topics and a warehouse follow generated migrations through kills; needs PostgreSQL, Java and Maven; SEED=1 QUICK=1 PLANT=1
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
-	@$(PY) -m tests.table_migrations $(if $(SEED),--seed $(SEED)) $(if $(QUICK),--rounds 4) $(if $(PLANT),--plant)
+	@$(PY) -m tests.checks.table_migrations $(if $(SEED),--seed $(SEED)) $(if $(QUICK),--rounds 4) $(if $(PLANT),--plant)
 
 .PHONY: loads
 loads: $(READY)      ## generated records of every format equal their rows, directly and through PgBouncer; needs Debian; SEEDS=20
 	@$(PY) -m compat.system_packages pg_ctlcluster=postgresql pgbouncer || [ $$? = 77 ]
-	@LOADS_SEEDS=$(or $(SEEDS),20) $(PYTEST) -n 2 -m slow tests/loading/test_generated.py
+	@LOADS_SEEDS=$(or $(SEEDS),20) $(PYTEST) -n 2 -m slow tests/tools/loading/test_generated.py
 
 .PHONY: company
 company: $(STREAMS)  ## a company's history with all features, kills, restores and erasures; needs PostgreSQL, Java and Maven; SEEDS=1-20 WITHOUT='warehouse visits'
 	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
-	@$(PY) -m tests.company $(if $(SEEDS),--seeds $(SEEDS)) $(if $(WITHOUT),--without $(WITHOUT))
+	@$(PY) -m tests.checks.company $(if $(SEEDS),--seeds $(SEEDS)) $(if $(WITHOUT),--without $(WITHOUT))
 
 .PHONY: queries
 queries: $(READY)    ## generated SQL, with and without --typed, beside DuckDB on the source; SEED=1 COUNT=2000 ONLY=NUMBER BASE=DIRECTORY
-	@$(PY) -m tests.queries $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+	@$(PY) -m tests.checks.queries $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 	  $(if $(ONLY),--only $(ONLY)) $(if $(BASE),--base "$(BASE)")
 
 .PHONY: values
 values: $(READY)     ## generated classes, schemas and values, judged by other libraries and by releases; EXAMPLES=10000 SEED=1
-	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/values
+	@OTTLA_VALUE_EXAMPLES=$(or $(EXAMPLES),10000) OTTLA_VALUE_SEED=$(or $(SEED),1) $(PYTEST) -n 2 --timeout 0 -k generated tests/common/schemas/values
 
 workflows:           ## check .github/workflows with actionlint
 	@scripts/check-workflows
@@ -203,7 +203,7 @@ layers: $(READY)     ## who may import whom
 	@.venv/bin/lint-imports --no-logo
 
 tidy: $(READY)       ## sizes of files and functions, units in names, unused modules
-	@$(PYTEST) tests/tidy
+	@$(PYTEST) tests/checks/tidy
 
 proto: $(READY)      ## generate ottla/v1 from proto/, ottla/common/wire/messages from Kafka's schema, and the blocking Admin
 	@$(PY) scripts/generate_protos.py
@@ -231,7 +231,7 @@ smoke-streams: $(STREAMS) ## the quick tests of ottla.streams
 
 .PHONY: django
 django: $(DJANGO)    ## ottla.django with Django 5.2 and django-tasks; `make slow` tests it with the latest Django
-	@.venv-django/bin/python -m pytest -q --no-skips tests/queues/test_django.py
+	@.venv-django/bin/python -m pytest -q --no-skips tests/django/test_django.py
 
 .PHONY: eventsourcing
 eventsourcing: $(EVENTSOURCING) ## ottla.eventsourcing, with the test cases of that library
@@ -239,28 +239,28 @@ eventsourcing: $(EVENTSOURCING) ## ottla.eventsourcing, with the test cases of t
 
 .PHONY: servers
 servers: $(SERVERS)  ## sending under gunicorn, uWSGI, uvicorn and fork while brokers fail; ONLY='gevent and plain' BASE=DIRECTORY
-	@BASE="$(BASE)" $(PYTEST) tests/servers -k "$(ONLY)"
+	@BASE="$(BASE)" $(PYTEST) tests/checks/servers -k "$(ONLY)"
 
 .PHONY: celery
 celery: $(COMPARISON) ## the same Celery scenarios on Redis and on three brokers, and Flower in Chromium; needs Debian
 	@scripts/setup-browser
-	@$(PYTEST) -n 4 --dist loadgroup tests/comparison
+	@$(PYTEST) -n 4 --dist loadgroup tests/checks/comparison
 
 .PHONY: celery-suite
 celery-suite: $(COMPARISON) ## Celery's own integration tests, with Ottla as broker and result backend; ONLY=test_chord
-	@$(PY) -m tests.comparison.celery_suite -k "$(ONLY)"
+	@$(PY) -m tests.checks.comparison.celery_suite -k "$(ONLY)"
 
 .PHONY: task-results
 task-results: $(COMPARISON) $(FRAMEWORKS) ## generated workflows of Celery and tasks of Django must end with true results; SEED=1 COUNT=200 ONLY='c17 d3' RUNS='redis calm faults' BASE=DIRECTORY
-	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.task_results \
+	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.checks.task_results \
 	  $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--workflows $(COUNT)) $(if $(ONLY),--only $(ONLY)) $(if $(RUNS),--runs $(RUNS))
 
 upgrade: $(STREAMS)  ## the stored data of every release; rolling upgrades and programs of the latest one; ONLY=0.3.0
-	@$(PYTEST) -n 2 --dist loadgroup --slowest 20 -m upgrade tests/upgrade -k "$(ONLY)"
+	@$(PYTEST) -n 2 --dist loadgroup --slowest 20 -m upgrade tests/checks/upgrade -k "$(ONLY)"
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH
 	@scripts/setup-browser
-	@$(PYTEST) tests/browser
+	@$(PYTEST) tests/checks/browser
 
 .PHONY: site
 site: $(SITE)        ## the manual as a searchable site in build/site, with references for Python and the commands
@@ -268,28 +268,28 @@ site: $(SITE)        ## the manual as a searchable site in build/site, with refe
 
 monitoring: $(READY) ## alerts and dashboard, with a real Prometheus
 	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
-	@$(PYTEST) tests/monitoring
+	@$(PYTEST) tests/checks/monitoring
 
 simulate: $(READY)   ## whole clusters in simulated time; SEEDS=1-200 PROFILE=usual FAULT=list VERBOSE=1 JOBS=2
 	@$(PY) -m simulation --seeds $(or $(SEEDS),1-200) $(if $(PROFILE),--profile $(PROFILE)) \
 	  $(if $(FAULT),--fault $(FAULT)) $(if $(VERBOSE),--verbose) $(if $(JOBS),--jobs $(JOBS))
 
 chaos: $(READY)      ## hurt three brokers under plain and transactional load, in containers where an engine runs; ROUNDS=12
-	@$(PY) -m tests.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
+	@$(PY) -m tests.checks.chaos --rounds $(or $(ROUNDS),12) $(if $(SEED),--seed $(SEED)) $(if $(ON),--on $(ON))
 
 .PHONY: soak
 soak: $(BENCH)       ## all features on three secured brokers; memory, descriptors, threads and disk must level off; MINUTES=120 QUICK=1
 	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
-	@$(PY) -m tests.soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(QUICK),--quick)
+	@$(PY) -m tests.checks.soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(QUICK),--quick)
 
 .PHONY: linearizability
 linearizability: $(READY) ## histories of keys on three brokers under faults, judged by Porcupine; needs Go; HISTORIES=10 SEED=1 FAULT=ignored-tail
-	@$(PY) -m tests.chaos.keys $(if $(HISTORIES),--histories $(HISTORIES)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
+	@$(PY) -m tests.checks.chaos.keys $(if $(HISTORIES),--histories $(HISTORIES)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))
 
 .PHONY: mutants
 mutants: $(MUTANTS)  ## do the tests notice small mistakes? SEED=1 COUNT=100 PACKAGES=access[,..] ONLY=MUTANT[,..]
-	@$(PY) -m pytest -q tests/mutants/checks.py
-	@$(PY) -m tests.mutants $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
+	@$(PY) -m pytest -q tests/checks/mutants/checks.py
+	@$(PY) -m tests.checks.mutants $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 	  $(if $(PACKAGES),--packages $(PACKAGES)) $(if $(ONLY),--only $(ONLY))
 
 bench: $(READY)      ## append, fetch and end-to-end figures, with the machine's limits beside them

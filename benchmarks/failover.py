@@ -19,7 +19,7 @@ from benchmarks.report import Figure
 from ottla.client import Admin
 from ottla.model.ids import TopicPartition
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.workload import Workload
+from tests.support.workload import Workload
 
 ROUNDS = 20
 TOPIC = "failover"

@@ -303,7 +303,7 @@ def with_buckets(_: str) -> None:
 
 def with_tracing(address: str) -> None:
     """Export a producer's span by each protocol."""
-    receiving = runpy.run_path(str(PROJECT / "tests" / "tracing" / "receiver.py"))["receiving"]
+    receiving = runpy.run_path(str(PROJECT / "tests/common/tracing/receiver.py"))["receiving"]
     with receiving() as receiver:
         for protocol, url in {"http/protobuf": receiver.http, "grpc": receiver.grpc}.items():
             receiver.spans.clear()

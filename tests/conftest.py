@@ -13,7 +13,7 @@ from hypothesis import settings
 
 from ottla.client.loop_thread import report_exception
 from ottla.common.runtime.scheduler import SLICE_S, Scheduler
-from tests.unheard import no_exception_is_lost
+from tests.support.unheard import no_exception_is_lost
 
 # A property test may take as long as a busy machine makes it.
 settings.register_profile("quick", deadline=None, derandomize=True, max_examples=12)
@@ -24,7 +24,7 @@ settings.load_profile("quick")
 YOUNG_OBJECTS_MAX = 20_000
 """With Python's default of 700, the tests spend 6 % of their time collecting garbage."""
 
-pytest_plugins = ["tests.no_skips", "tests.shards", "tests.slowest"]
+pytest_plugins = ["tests.support.no_skips", "tests.support.shards", "tests.support.slowest"]
 
 
 def pytest_configure() -> None:

@@ -16,7 +16,7 @@ never sent              a value that was not sent
 ======================  ===========================================================================
 
 A send whose outcome is unknown -- its deadline passed -- may be in the log or not, once at most.
-Nothing here runs a client: :mod:`tests.workload` and the clients of the simulation do, and
+Nothing here runs a client: :mod:`tests.support.workload` and the clients of the simulation do, and
 fill a :class:`History`. It ends with a reader that reads everything there is.
 """
 

@@ -5,7 +5,7 @@ import asyncio
 from ottla.cli.main import run
 from ottla.client.admin.queue_creation import own_configs
 from ottla.model.administration import ConfigResource
-from tests.commands import OTTLA
+from tests.support.commands import OTTLA
 
 
 class Script:

@@ -22,7 +22,7 @@ from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
 from ottla.common.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.wording import as_size
 from tests.cli.test_cluster_status import Terminal
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 
 CaptureFixture = pytest.CaptureFixture[str]
 

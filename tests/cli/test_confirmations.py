@@ -4,8 +4,8 @@ import pytest
 
 from ottla.client import TopicPartition
 from ottla.model.errors import InvalidPartitionsError
-from tests.backup.world import World, now_ms
 from tests.cli.script import Script
+from tests.tools.backup.world import World, now_ms
 
 DAY_MS = 86_400_000
 WEB = TopicPartition("web", 0)

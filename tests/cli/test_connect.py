@@ -6,7 +6,7 @@ import pytest
 
 from ottla.cli.main import run
 from ottla.tools.connect.worker_client import WorkerClient
-from tests.connect.fake_worker import FakeWorker
+from tests.tools.connect.fake_worker import FakeWorker
 
 ADDRESS = "postgres://ann@127.0.0.1/store"
 

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from tests.commands import run_ottla
-from tests.connect.fake_worker import FakeWorker
+from tests.support.commands import run_ottla
+from tests.tools.connect.fake_worker import FakeWorker
 
 SOURCE, DESTINATION = "postgres://ann@db/store", "postgres://ann@db/warehouse"
 

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.cli.main import run
-from tests.connect.fake_worker import FakeWorker
+from tests.tools.connect.fake_worker import FakeWorker
 
 BACK = "back --from kafka://127.0.0.1:1 --topic orders --since-promotion"
 

@@ -7,7 +7,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from ottla.tools.connect.mirror import connector_config
 from ottla.tools.connect.worker_client import WorkerClient
-from tests.connect.fake_worker import FakeWorker
+from tests.tools.connect.fake_worker import FakeWorker
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from ottla.cli.records.unavailable import QUIET_S, UnavailablePartitions
 from ottla.model.errors import LeaderNotAvailableError
 from tests.client.conftest import trio  # noqa: F401 -- a fixture
 from tests.client.consumer.test_consumer import WEB_0, WEB_1, fill
-from tests.polling import until
+from tests.support.polling import until
 
 
 @pytest.fixture

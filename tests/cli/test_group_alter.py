@@ -7,7 +7,7 @@ import asyncio
 from ottla.cli.main import run
 from ottla.client.admin.queue_creation import own_configs
 from ottla.model.administration import ConfigResource
-from tests.backup.world import World
+from tests.tools.backup.world import World
 
 
 async def test_alter_sets_valid_settings_and_rejects_others(capfd):

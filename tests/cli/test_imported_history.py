@@ -3,8 +3,8 @@
 import pytest
 
 from ottla.client import TopicPartition
-from tests.backup.world import World, now_ms
 from tests.cli.script import Script
+from tests.tools.backup.world import World, now_ms
 
 LONG_AGO_MS = 1_700_000_000_000
 WEB = TopicPartition("web", 0)

@@ -10,7 +10,7 @@ from ottla.cli.main import run
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Keys
 from ottla.testing.sandbox import OttlaCluster
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration]
 

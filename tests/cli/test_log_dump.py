@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ottla.cli.main import run
-from tests.batches import batch
+from tests.support.batches import batch
 
 CaptureFixture = pytest.CaptureFixture[str]
 

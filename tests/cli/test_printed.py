@@ -21,7 +21,7 @@ from ottla.common.record.filters import RecordFilter
 from tests.client.conftest import cluster, trio  # noqa: F401  # fixtures
 from tests.client.consumer.test_consumer import WEB_0, reading, take
 from tests.client.consumer.test_groups import committed
-from tests.polling import until
+from tests.support.polling import until
 
 # ruff: noqa: F811
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from ottla.testing.sandbox import OttlaCluster
-from tests.advice.user import User
 from tests.client.schemas.fake_registry import FakeRegistry
-from tests.schemas.examples import OPTIONAL, record
+from tests.common.schemas.examples import OPTIONAL, record
+from tests.integration.advice.user import User
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

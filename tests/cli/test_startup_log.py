@@ -5,7 +5,7 @@ import io
 import pytest
 
 from ottla.cli.server.startup_log import LINES_MAX, StartupLog
-from tests.polling import wait_until
+from tests.support.polling import wait_until
 
 ROUTINE = "broker-0 | 10:03:01.127 INFO    broker.started\n"
 WARNING = '10:03:01.128 WARNING broker.open_to_all advice="1 INFO "\n'

@@ -17,7 +17,7 @@ import pytest
 
 from ottla.cli.failure import CommandError
 from ottla.cli.server.supervisor import Child, Document, Supervisor
-from tests.pidfd import pidfd_open
+from tests.support.pidfd import pidfd_open
 
 # What each test's children do is a few lines, after these.
 PRELUDE = """

@@ -13,8 +13,8 @@ from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Keys, Producer
 from ottla.client.partitioners import crc32_partitioner
 from ottla.testing.sandbox import OttlaCluster
-from tests.commands import OTTLA
-from tests.polling import wait_until
+from tests.support.commands import OTTLA
+from tests.support.polling import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration]
 

@@ -11,7 +11,7 @@ import pytest
 from ottla.client.authorization import TokenAuthorization, authorization_of
 from ottla.client.settings import ConnectionSettings
 from ottla.model.errors import AuthenticationError
-from tests.polling import until
+from tests.support.polling import until
 
 
 def token(number: int, *, seconds: float) -> str:

@@ -16,7 +16,7 @@ from ottla.model.errors import OutOfOrderSequenceError
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
 from tests.client.fake_broker import FakeCluster, LateError, Refusal
 from tests.client.producer.test_producer_failures import eager, numbered
-from tests.polling import until
+from tests.support.polling import until
 
 FOR_EVER_MS = 600_000
 LATE_ERRORS = [7, 19, 20, 56, 74, 75]

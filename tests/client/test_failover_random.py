@@ -10,7 +10,7 @@ from tests.client.consumer.test_consumer import reading
 from tests.client.failure_world import FailureWorld
 from tests.client.fake_broker import FakeCluster
 from tests.client.producer.test_producer_failures import eager
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 RECORDS = 120
 

@@ -16,7 +16,7 @@ from ottla.client.tasks import StreamTasks
 from ottla.model.errors import InvalidConfigError
 from ottla.v1.cluster_pb2 import GetMetadataRequest
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 QUICK = {"retry_backoff_ms": 2, "retry_backoff_max_ms": 10}
 

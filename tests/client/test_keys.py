@@ -39,8 +39,8 @@ from ottla.model.errors import (
 from ottla.testing.broker_process import free_port
 from ottla.v1 import keys_pb2 as pb
 from ottla.v1.keys_pb2_grpc import KeysStub
-from tests.grpc_api.running_broker import RunningBroker, refusal
-from tests.polling import until
+from tests.broker.grpc.running_broker import RunningBroker, refusal
+from tests.support.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio(loop_scope="module")]
 

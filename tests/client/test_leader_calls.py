@@ -21,7 +21,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.v1 import cluster_pb2, log_pb2, share_groups_pb2, topics_pb2
 from simulation.loop import let_pass, now_ms
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 WEB, OTHER = TopicPartition("web", 0), TopicPartition("web", 1)
 SETTINGS = ConnectionSettings(request_timeout_ms=3_000)

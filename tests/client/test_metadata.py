@@ -14,7 +14,7 @@ from ottla.client.settings import ConnectionSettings
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 
 def settings(cluster: FakeCluster, **options: object) -> ConnectionSettings:

@@ -14,8 +14,8 @@ from ottla.common.security.tls import server_context
 from ottla.v1.cluster_pb2 import GetMetadataRequest, WatchMetadataRequest
 from tests.client.fake_broker import FakeCluster
 from tests.client.schemas.fake_registry import FakeRegistry
-from tests.security.issuing import issue
-from tests.security.server_credentials import server_credentials
+from tests.common.security.issuing import issue
+from tests.common.security.server_credentials import server_credentials
 
 
 class Files:

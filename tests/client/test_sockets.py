@@ -20,8 +20,8 @@ from ottla.client.sockets.local_client import LocalClient
 from ottla.model.errors import TopicAuthorizationError
 from tests.client.fake_broker import Fault, StreamRefusal
 from tests.client.test_tls import serve
-from tests.polling import until
-from tests.security.test_tls import Authority
+from tests.common.security.test_tls import Authority
+from tests.support.polling import until
 
 
 class TimeLimitError(Exception):

@@ -16,8 +16,8 @@ from ottla.client.errors import NoBrokersAvailableError
 from ottla.client.producer.producer import Producer
 from ottla.model.errors import InvalidConfigError
 from tests.client.fake_broker import FakeCluster
-from tests.security.server_credentials import server_credentials
-from tests.security.test_tls import Authority
+from tests.common.security.server_credentials import server_credentials
+from tests.common.security.test_tls import Authority
 
 pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
 

@@ -19,9 +19,9 @@ from ottla.model.image import ClusterImage
 from ottla.replication.leader import IsrMember
 from ottla.v1.replication_pb2 import FollowPartition
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import OTHER, ManualClock
+from tests.support.batches import batch
 
 SETTINGS = GroupSettings()
 IMAGE = ClusterImage(cluster_id="c")

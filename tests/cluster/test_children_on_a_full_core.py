@@ -11,9 +11,9 @@ from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.cluster.replicas.archive.worker import JobEnded
 from ottla.cluster.replicas.compaction.messages import JobFinished, JobStarved
 from ottla.cluster.replicas.compaction.process import CompactionProcess
-from tests.batches import batch
 from tests.cluster.compactions import job_in
 from tests.cluster.replicas.archive.test_cutting import job_for
+from tests.support.batches import batch
 
 pytestmark = [
     pytest.mark.slow,

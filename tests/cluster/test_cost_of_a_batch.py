@@ -24,9 +24,9 @@ from ottla.common.wire.messages.produce import (
 )
 from ottla.testing.broker_process import free_port
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch
+from tests.broker.grpc.running_broker import DIRECTORY, RunningBroker
 from tests.cluster.world import until
-from tests.grpc_api.running_broker import DIRECTORY, RunningBroker
+from tests.support.batches import batch
 
 pytestmark = pytest.mark.integration
 

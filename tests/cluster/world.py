@@ -55,8 +55,8 @@ from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedDisk
 from simulation.machines.inodes import FileNode
-from tests import polling
-from tests.batches import TIMESTAMP_MS, batch
+from tests.support import polling
+from tests.support.batches import TIMESTAMP_MS, batch
 
 ME = BrokerId(1)
 OTHER = BrokerId(2)

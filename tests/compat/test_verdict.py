@@ -140,7 +140,7 @@ def test_quick_demonstration_without_java_is_not_run(tmp_path):
 
 @pytest.mark.integration
 def test_chaos_on_containers_without_an_engine_is_not_run(tmp_path):
-    command = [sys.executable, "-m", "tests.chaos", "--on", "containers"]
+    command = [sys.executable, "-m", "tests.checks.chaos", "--on", "containers"]
     environment = {**os.environ, "DOCKER_HOST": f"unix://{tmp_path}/none"}
 
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, check=False)

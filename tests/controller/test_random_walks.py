@@ -24,7 +24,7 @@ from ottla.model.ids import NO_BROKER, BrokerId, MetadataOffset, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
 from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 BROKERS = range(1, 6)
 STEPS = 150

@@ -8,9 +8,9 @@ from ottla.common.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS,
 from ottla.model.errors import InvalidConfigError
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
 from ottla.model.replacing import replace
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
-SURFACE = ROOT / f"tests/upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
+SURFACE = ROOT / f"tests/checks/upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
 RELEASED_OPT_IN_SETTINGS = {
     *("errors.deadletterqueue.group.enable", "schema.id.required", "deletion.protection"),
     *("restore.incomplete", "restore.replaces", "key.index", "key.ttl.ms", "quoted.keys"),

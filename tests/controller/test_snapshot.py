@@ -32,7 +32,7 @@ from ottla.model.ids import BrokerEpoch, BrokerId, MetadataOffset, TopicId
 from ottla.model.image import DEFAULT_ENTITY, BrokerImage, BrokerListener, QuotaEntity
 from ottla.v1 import metadata_record_pb2 as pb
 from tests.controller.metadata import Metadata
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 
 def busy() -> Metadata:

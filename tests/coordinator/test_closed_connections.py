@@ -19,7 +19,7 @@ from ottla.model.errors import (
 )
 from ottla.model.limits import RECONNECT_TIMEOUT_MS
 from tests.coordinator.consumer_world import Client, ConsumerWorld, settle
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 CALL_IDS = count()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.coordinator.consumer_walk import Walk
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 @pytest.mark.parametrize("seed", seeds(8, quick=2))

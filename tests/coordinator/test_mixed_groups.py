@@ -24,7 +24,7 @@ from tests.coordinator.mixed_walk import (
 )
 from tests.coordinator.shell import Member, failure, stable
 from tests.coordinator.test_group_kinds import Consumer
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 ALL = write_assignment({"t": range(PARTITIONS)})
 

@@ -21,7 +21,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.image import ClusterImage
 from tests.coordinator.walk import GROUPS, MIXED_GROUP, LossyShell, Walk
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 STEPS = 300
 

@@ -8,8 +8,8 @@ import time
 import pytest
 
 from ottla.client.blocking import Producer
-from tests.queues.programs import dead_letters, running
-from tests.repository import ROOT
+from tests.support.repository import ROOT
+from tests.support.worker_programs import dead_letters, running
 
 EXAMPLES = ROOT / "examples"
 PROGRAMS = (

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 SCRIPTS = ROOT / "scripts"
 

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from ottla.testing.sandbox import OttlaCluster
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 PAGE = ROOT / "docs" / "http-api.md"
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from ottla.testing.sandbox import OttlaCluster
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 PAGE = ROOT / "docs" / "keys.md"
 

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 PAGES = [
     *sorted(ROOT.glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
     ROOT / "examples" / "README.md",
     *sorted(ROOT.glob("examples/*/README.md")),
-    *(ROOT / folder / "README.md" for folder in ("benchmarks", "tests/upgrade")),
+    *(ROOT / folder / "README.md" for folder in ("benchmarks", "tests/checks/upgrade")),
 ]
 
 

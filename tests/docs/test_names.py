@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import ottla.client
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 DOCS = ROOT / "docs"
 SOURCE = ROOT / "ottla"

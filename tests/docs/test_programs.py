@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from ottla.testing.broker_process import BrokerProcess
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

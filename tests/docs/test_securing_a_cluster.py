@@ -23,9 +23,9 @@ import ottla.client.blocking
 from ottla.common.security.broker_secret import create_secret_file
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.commands import run_ottla
-from tests.polling import wait_until
-from tests.repository import ROOT
+from tests.support.commands import run_ottla
+from tests.support.polling import wait_until
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.timeout(300)]
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 
 @pytest.mark.parametrize("name", ["rsyslog.conf", "syslog-ng.conf", "otelcol.yaml"])

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from ottla.testing.broker_process import free_port
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

@@ -18,8 +18,8 @@ from pathlib import Path
 import pytest
 
 from tests.docs.test_tour import reserve_ports
-from tests.polling import wait_until
-from tests.repository import ROOT
+from tests.support.polling import wait_until
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(300)]
 

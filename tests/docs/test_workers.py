@@ -9,9 +9,9 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 
 from ottla.testing.broker_process import free_port
-from tests.polling import wait_until
-from tests.queues.programs import running
-from tests.repository import ROOT
+from tests.support.polling import wait_until
+from tests.support.repository import ROOT
+from tests.support.worker_programs import running
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

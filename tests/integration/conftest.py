@@ -1,10 +1,10 @@
-"""Real brokers for the tests of this directory.
+"""Tests of whole brokers, each for a feature that spans several packages.
 
 ``make faults`` runs the tests with the mark ``faults``, most of which are here. It needs root and
-loop devices. ``LoopDisk`` (``loop_disk.py``) gives a broker its own ext4 or xfs, which a test can
-fill, or shut down without a flush so that unsynced data is lost. ``WallClocks``
-(``wall_clocks.py``) sets the wall clock of one broker's process. The tests of degraded machines
-also need a C compiler and tun devices.
+loop devices. ``LoopDisk`` (in ``tests/support``) gives a broker its own ext4 or xfs, which a test
+can fill, or shut down without a flush so that unsynced data is lost. ``WallClocks`` sets the wall
+clock of one broker's process. The tests of degraded machines also need a C compiler and tun
+devices.
 """
 
 from __future__ import annotations
@@ -12,35 +12,12 @@ from __future__ import annotations
 import gc
 import warnings
 from collections.abc import Iterator
-from contextlib import closing
-from pathlib import Path
 
 import pytest
 
-from ottla.testing.broker_process import BrokerProcess
-from ottla.testing.forked_brokers import launch
-from tests.integration.wall_clocks import WallClocks
+from tests.support.real_brokers import broker, clocks, shared_broker
 
-
-@pytest.fixture
-def broker(tmp_path: Path) -> Iterator[BrokerProcess]:
-    """A broker of its own for one test, with data that survives restarts."""
-    with BrokerProcess(data_directory=tmp_path / "data") as process:
-        yield process
-
-
-@pytest.fixture(scope="module")
-def shared_broker() -> Iterator[BrokerProcess]:
-    """An ephemeral broker for the tests of one file, each on topics of its own."""
-    with BrokerProcess(launcher=launch) as process:
-        yield process
-
-
-@pytest.fixture
-def clocks(tmp_path: Path) -> Iterator[WallClocks]:
-    """A launcher of brokers whose wall clocks the test can set."""
-    with closing(WallClocks(tmp_path)) as launcher:
-        yield launcher
+__all__ = ["broker", "clocks", "shared_broker"]
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -22,7 +22,7 @@ from ottla.replication.follower import PartitionFollower
 from ottla.replication.leader import IsrMember, PartitionLeader
 from ottla.storage.log.log import PartitionLog
 from tests.replication.copying import ModelLog, Record
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 LAG_TIME_MAX_MS = 500
 REPLICAS = frozenset({BrokerId(1), BrokerId(2)})

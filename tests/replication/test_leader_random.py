@@ -30,7 +30,7 @@ from ottla.replication.leader import (
     ServingChanged,
     Tick,
 )
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 LEADER = BrokerId(1)
 REPLICAS = frozenset(BrokerId(i) for i in (1, 2, 3))

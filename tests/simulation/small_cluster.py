@@ -12,8 +12,8 @@ from simulation.machines.machine import ClusterSettings, Machinery
 from simulation.machines.network import Network
 from simulation.machines.node import BrokerMachine
 from simulation.world import World
-from tests.batches import batch
 from tests.cluster.world import to_append
+from tests.support.batches import batch
 
 
 class StallingMachine(BrokerMachine):

@@ -17,8 +17,8 @@ from ottla.model.errors import OutOfOrderSequenceError
 from ottla.model.ids import TopicPartition
 from simulation.machines.store import StoreFaults
 from simulation.world import Violation
-from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
+from tests.support.batches import batch
 
 pytestmark = pytest.mark.slow
 

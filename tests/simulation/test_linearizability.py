@@ -16,7 +16,7 @@ from simulation.checks.key_history import (
 )
 from simulation.checks.linearizability import check_linearizable
 from simulation.world import Violation
-from tests.chaos.porcupine import Verdict, judge, skip_without_porcupine
+from tests.checks.chaos.porcupine import Verdict, judge, skip_without_porcupine
 from tests.simulation.generated_histories import altered_history, correct_history
 
 OLD, NEW = Entry(0, Change("k", "old")), Entry(1, Change("k", "new"))

@@ -10,8 +10,8 @@ from ottla.controller.requests import CreateTopics, NewTopic
 from ottla.model.ids import NO_BROKER, TopicPartition
 from simulation.faults import wrong_files
 from simulation.machines.node import DATA
-from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
+from tests.support.batches import batch
 
 ORDERS = TopicPartition("orders", 0)
 

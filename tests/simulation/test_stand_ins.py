@@ -12,7 +12,7 @@ from simulation.loop import run_in_virtual_time
 from simulation.machines.node import RESTART_MS
 from simulation.machines.schema_checker import SimulatedChecker
 from simulation.world import World
-from tests.schemas.examples import record
+from tests.common.schemas.examples import record
 from tests.simulation.small_cluster import running_cluster
 
 

@@ -12,7 +12,7 @@ from ottla.storage.directory.opening_report import OpeningReport
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch as raw_batch
+from tests.support.batches import batch as raw_batch
 
 DATA = Path("/var/data")
 WEB = TopicPartition("web", 0)

@@ -3,7 +3,7 @@
 from ottla.common.record.batch import split_batches, with_header
 from ottla.model.replacing import replace
 from ottla.storage.chunks.candidates import examine
-from tests.batches import batch
+from tests.support.batches import batch
 
 UPLOADED_MS = 77
 

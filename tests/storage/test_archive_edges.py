@@ -14,9 +14,9 @@ from ottla.storage.chunks.manifest import appended, chunk_at, chunks, trimmed
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
 from simulation.machines.disk import SimulatedDisk
-from tests.backup.test_batches import data, marker, placed
 from tests.storage.test_archive_manifest import Stored, entry
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
+from tests.tools.backup.test_batches import data, marker, placed
 
 COPY = Path("/copy")
 

@@ -9,9 +9,9 @@ from ottla.common.record.rewriting import gap
 from ottla.storage.chunks.manifest import covering, encode_page, first_kept, path_to
 from ottla.storage.chunks.names import ObjectNames, topic_in
 from ottla.storage.chunks.writer import ChunkWriter
-from tests.backup.test_batches import data, marker, placed
 from tests.storage.test_archive_manifest import entry
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
+from tests.tools.backup.test_batches import data, marker, placed
 
 
 def written(batches, offsets, **options):

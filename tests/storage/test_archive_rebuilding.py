@@ -8,8 +8,8 @@ from ottla.model.replacing import replace
 from ottla.storage.chunks.manifest import encode_page
 from ottla.storage.chunks.names import marker_of
 from ottla.storage.chunks.rebuilding import SEQUENCES_MAX, Evidence, covering, placeholder, rebuild
-from tests.batches import TIMESTAMP_MS
 from tests.storage.stored_chunks import batches, examined, finished, named, outline
+from tests.support.batches import TIMESTAMP_MS
 
 PAGE_VERSION = 9
 OTHER_TOTALS = {

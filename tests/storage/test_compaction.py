@@ -18,9 +18,9 @@ from ottla.storage.directory.partition_files import remove_partition
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import CompactionConfig
 from simulation.machines.disk import SimulatedDisk
-from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed, records_in, table_of
 from tests.storage.world import NOW_MS, World, batches_in, marker
+from tests.support.seeds import seeds
 
 DAY_MS = 24 * 3_600_000
 

@@ -11,9 +11,9 @@ from ottla.common.record.records import iterate_records
 from ottla.model.ids import Offset
 from ottla.storage.log_config import CompactionConfig
 from simulation.machines.disk import SimulatedCrash, SimulatedDisk
-from tests.seeds import seeds
 from tests.storage.compacting import compact, keyed
 from tests.storage.world import NOW_MS, World, batches_in, marker
+from tests.support.seeds import seeds
 
 CONFIG = CompactionConfig(dirty_ratio_min=0.0, delete_retention_ms=0)
 

@@ -17,7 +17,7 @@ from ottla.storage.journal.journal import Journal, JournalSettings
 from ottla.storage.journal.replay import continuation
 from ottla.storage.segment.tail import HeldBatches, SegmentFile
 from simulation.machines.disk import SimulatedCrash, SimulatedDisk
-from tests.batches import batch
+from tests.support.batches import batch
 
 DATA = Path("/data")
 KEY = log_key(UUID(int=7), 0)

@@ -17,7 +17,6 @@ from ottla.storage.journal.entries import (
 from ottla.storage.journal.journal import JOURNAL_SHARE_OF_FREE_SPACE
 from ottla.storage.journal.replay import continuation
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch
 from tests.storage.test_journal import (
     DATA,
     TOKEN,
@@ -29,6 +28,7 @@ from tests.storage.test_journal import (
     part,
     write,
 )
+from tests.support.batches import batch
 
 SIZE = 2_048
 LARGEST = SIZE - 5 * ENTRY_HEADER_BYTES

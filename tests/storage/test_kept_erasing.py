@@ -12,7 +12,6 @@ from ottla.model.erasures import Erasure, PartitionReach, ReachKind, TopicReach
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.storage.log.erasure_note import ErasedTo
 from simulation.machines.disk import SimulatedCrash
-from tests.batches import batch
 from tests.storage.data_directories import (
     CONFIG,
     DATA,
@@ -24,6 +23,7 @@ from tests.storage.data_directories import (
     started,
     stop,
 )
+from tests.support.batches import batch
 
 SALT = bytes(16)
 FIRST = "00000000000000000000.log"

@@ -16,7 +16,7 @@ from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedCrash, SimulatedDisk
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 DATA = Path("/data")
 WEB, ORDERS, GONE = (TopicPartition(topic, 0) for topic in ("web", "orders", "gone"))

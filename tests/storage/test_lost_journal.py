@@ -12,7 +12,6 @@ from ottla.storage.journal.entries import log_key
 from ottla.storage.journal.journal import JournalSettings
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedCrash, SimulatedDisk
-from tests.seeds import seeds
 from tests.storage.data_directories import (
     DATA,
     TOPIC,
@@ -23,6 +22,7 @@ from tests.storage.data_directories import (
     new_disk,
     stop,
 )
+from tests.support.seeds import seeds
 
 CONFIG = LogConfig()
 JOURNAL = DATA / "journal"

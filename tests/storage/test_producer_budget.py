@@ -15,9 +15,9 @@ from ottla.storage.log.producer_budget import (
 from ottla.storage.log.producer_state import ProducerStates
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch as raw_batch
 from tests.storage.data_directories import TOPIC, WALL_MS, WEB, claim, started, stop
 from tests.storage.test_producer_state import DAY_MS, batch
+from tests.support.batches import batch as raw_batch
 
 
 def budget_of(states):

@@ -8,8 +8,8 @@ from ottla.model.limits import RESTART_POINT_BYTES
 from ottla.storage.log.restart_point import FILE_NAME
 from ottla.storage.segment.damage import DamagedLogError
 from simulation.machines.disk import SimulatedDisk
-from tests.seeds import seeds
 from tests.storage.world import DIRECTORY, NOW_MS, World, batch, marker, values_in
+from tests.support.seeds import seeds
 
 PRODUCERS = (7, 8)
 

@@ -10,8 +10,8 @@ from ottla.common.record.batch import HEADER_BYTES, with_header
 from ottla.common.record.compression import Codec
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from tests.seeds import seeds
 from tests.storage.world import NOW_MS, World, batch, batch_at, marker
+from tests.support.seeds import seeds
 
 END = Offset(1 << 60)
 

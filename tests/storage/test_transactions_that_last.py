@@ -8,9 +8,9 @@ from typing import NamedTuple
 import pytest
 
 from ottla.model.ids import Offset
-from tests.seeds import seeds
 from tests.storage.test_producers_across_leaders import Replicas
 from tests.storage.world import NOW_MS, World, batch, marker
+from tests.support.seeds import seeds
 
 
 class Entry(NamedTuple):

@@ -7,8 +7,8 @@ import pytest
 
 from ottla.common.record.batch import SoundBatches, restamped, sound_prefix
 from ottla.storage.segment.verified_runs import RUNS_MAX, VerifiedRuns
-from tests.seeds import seeds
 from tests.storage.world import EVERYTHING, World, batch
+from tests.support.seeds import seeds
 
 COUNT = 600
 

@@ -25,7 +25,7 @@ from ottla.storage.log.log import Appended, PartitionLog
 from ottla.storage.log.removal import remove_deleted
 from ottla.storage.log_config import LogConfig
 from simulation.machines.disk import SimulatedDisk
-from tests.batches import batch as raw_batch
+from tests.support.batches import batch as raw_batch
 
 PARTITION = TopicPartition("web", 0)
 DIRECTORY = Path("/data/web-0")

@@ -11,7 +11,7 @@ import pytest
 from compat.connect_jars import ensure_connect
 from compat.verdict import NotAvailableError
 from ottla.testing.broker_process import BrokerProcess, free_port
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 
 
 class Connect:

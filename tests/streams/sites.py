@@ -10,7 +10,7 @@ from prometheus_client import REGISTRY
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.streams import Application
-from tests.polling import wait_until
+from tests.support.polling import wait_until
 
 OLD_MS = (int(time.time()) // 60 - 60) * 60_000
 PATIENCE_S = 90

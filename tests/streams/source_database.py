@@ -10,8 +10,8 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 
 from ottla.streams.postgresql import PostgreSQLSink
 from ottla.tools.connect.worker_client import WorkerClient
-from tests.polling import wait_until
-from tests.repository import ROOT
+from tests.support.polling import wait_until
+from tests.support.repository import ROOT
 
 sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres

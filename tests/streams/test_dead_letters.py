@@ -13,9 +13,9 @@ from ottla.client import NewTopic, TopicSelection  # noqa: E402
 from ottla.client.blocking import Admin, Producer  # noqa: E402
 from ottla.common.postgresql.failures import EXCESS_MAX  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError, RetryingSink, SinkUnavailableError  # noqa: E402
-from tests.advice.elsewhere import User  # noqa: E402
-from tests.commands import run_ottla  # noqa: E402
+from tests.integration.advice.elsewhere import User  # noqa: E402
 from tests.streams.sites import run_beside, soon  # noqa: E402
+from tests.support.commands import run_ottla  # noqa: E402
 
 
 class Picky(RetryingSink):

@@ -5,8 +5,8 @@ from functools import partial
 import pytest
 
 from ottla.client.blocking import Consumer
-from tests.endings import programs
-from tests.endings.judge import SETTINGS, fill, outcome
+from tests.client.endings import programs
+from tests.client.endings.judge import SETTINGS, fill, outcome
 
 pytestmark = [pytest.mark.streams, pytest.mark.ottla(settings=SETTINGS)]
 pytest.importorskip("quixstreams")

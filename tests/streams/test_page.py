@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.streams, pytest.mark.timeout(120)]
 confluent_kafka = pytest.importorskip("confluent_kafka")

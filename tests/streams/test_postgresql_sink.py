@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 pytestmark = pytest.mark.streams
 pytest.importorskip("quixstreams")
@@ -17,7 +17,7 @@ from quixstreams.sinks import SinkBackpressureError  # noqa: E402
 
 from ottla.streams.postgresql import NoPrimaryKeyError, NoTableError, PostgreSQLSink  # noqa: E402
 from ottla.streams.retrying_sink import RejectedError  # noqa: E402
-from tests.loading.pooler import changed_settings, pooled  # noqa: E402
+from tests.tools.loading.pooler import changed_settings, pooled  # noqa: E402
 
 sys.path.append(str(ROOT / "examples" / "drills" / "cdc"))
 from database import NotAvailableError, postgres  # noqa: E402

@@ -8,7 +8,7 @@ from ottla.client.blocking import Admin, Producer
 from ottla.streams.progress import end_offsets
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.forked_brokers import launch
-from tests.polling import wait_until
+from tests.support.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -15,7 +15,7 @@ from ottla.client import NewTopic, TopicPartition
 from ottla.client.admin.reprocessing import plan_reprocessing, reprocess
 from ottla.client.blocking import Admin, Producer
 from ottla.model.errors import PolicyViolationError
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 
 pytestmark = [
     pytest.mark.streams,

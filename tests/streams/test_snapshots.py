@@ -26,8 +26,8 @@ from ottla.tools.connect import postgres  # noqa: E402
 from ottla.tools.connect.problems import Problem, problems_of  # noqa: E402
 from ottla.tools.connect.reports import report  # noqa: E402
 from ottla.tools.connect.worker_client import WorkerClient  # noqa: E402
-from tests.commands import run_ottla  # noqa: E402
 from tests.streams.source_database import server, source  # noqa: E402, F401
+from tests.support.commands import run_ottla  # noqa: E402
 
 
 def reported(source):

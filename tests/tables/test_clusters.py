@@ -15,8 +15,8 @@ from ottla.model.errors import OttlaError
 from ottla.storage.uuid_text import uuid_to_text
 from ottla.tables.topic import FETCH_BYTES
 from ottla.testing.cluster_processes import ClusterProcesses
-from tests.commands import run_ottla
-from tests.lost_chunks import lose_chunks
+from tests.support.commands import run_ottla
+from tests.support.lost_chunks import lose_chunks
 from tests.tables.topics import T0, Topics, wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]

@@ -23,7 +23,7 @@ from ottla.cli.main import run
 from ottla.cli.records.sql_run import HELD_BYTES_MAX, _csv_cells
 from ottla.common.record.tabular import text_cell
 from ottla.tables.topic import SAMPLE_ROWS
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 from tests.tables.topics import T0, wait_until
 
 pytestmark = pytest.mark.integration

@@ -20,7 +20,7 @@ from ottla.cli.main import run
 from ottla.common.record.declared_types import declared_types
 from ottla.tables.engine import connect
 from ottla.tables.topic import SAMPLE_ROWS
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 from tests.tables.topics import fields
 
 pytestmark = pytest.mark.integration

@@ -17,9 +17,9 @@ from ottla.common.record import varint
 from ottla.common.schemas.model import ResolvedSchema, Schema, SchemaType
 from ottla.tables.column_types import array_of, fitter, usable
 from ottla.tables.schemas import Versions
+from tests.common.schemas.values.avro_schemas import AvroSchemas
+from tests.common.schemas.values.protobuf_schemas import ProtobufSchemas, message_class, text_of
 from tests.tables.topics import assert_holds, encoded, fields
-from tests.values.avro_schemas import AvroSchemas
-from tests.values.protobuf_schemas import ProtobufSchemas, message_class, text_of
 
 pytestmark = pytest.mark.integration
 

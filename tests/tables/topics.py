@@ -15,7 +15,7 @@ from ottla import tables
 from ottla.client import NewTopic, SchemaRegistry, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.common.schemas.model import Schema, SchemaType
-from tests import polling
+from tests.support import polling
 
 T0 = 1_700_000_000_000
 COMPACTED = {"cleanup.policy": "compact"}

@@ -20,8 +20,8 @@ from ottla.common.wire.messages.produce import (
 from ottla.common.wire.schema import Message
 from ottla.testing.kafka_errors import BrokerAddress, failed_response, names_what_it_asks
 from ottla.testing.kafka_names import ERROR_NAMES, api_key_of, error_code_of
-from tests.wire import random_messages
-from tests.wire.random_messages import Kind
+from tests.common.wire import random_messages
+from tests.common.wire.random_messages import Kind
 
 NOT_LEADER = 6
 BROKERS = [BrokerAddress(0, "127.0.0.1", 9092)]

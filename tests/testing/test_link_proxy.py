@@ -11,7 +11,7 @@ import pytest
 
 from ottla.testing.link_proxy import LinkProxy
 from ottla.testing.listening import stop_listening
-from tests.polling import until
+from tests.support.polling import until
 
 LONG_S = 30.0
 SHORT_S = 0.05

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests import polling
-from tests.repository import ROOT
+from tests.support import polling
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 

@@ -3,8 +3,8 @@
 All of Ottla's own clients administer the cluster over gRPC, so each of them meets these guards. A
 rule that Kafka's clients can follow too belongs in a service or in the controller instead.
 
-The caller's rights are checked first, so that a guard reveals nothing. ``tests/rules`` has a row
-for each guard.
+The caller's rights are checked first, so that a guard reveals nothing. ``tests/integration/rules``
+has a row for each guard.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ dataclass, named tuple  a nested message; if there is no field of that name, its
 ======================  ===========================================================================
 
 The conversion between two types is determined once, on first use. mypy does not see the fields, so
-``tests/grpc_common/test_conversions.py`` builds every conversion. Hand-written code is faster:
+``tests/common/grpc/test_conversions.py`` builds every conversion. Hand-written code is faster:
 Produce, Fetch, acknowledgements and metadata refreshes do not use this module.
 """
 

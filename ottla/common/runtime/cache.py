@@ -2,7 +2,7 @@
 
 A bound on the number of entries suits only entries of a fixed size. If a client chooses part of a
 key or value, weigh the entries with :func:`entry_bytes`, or keep only a hash of the key.
-``tests/tidy/test_caches.py`` checks that for every cache of a broker.
+``tests/checks/tidy/test_caches.py`` checks that for every cache of a broker.
 
 A bound alone suits keys that recur. If keys become obsolete, as offsets do, the cache would fill up
 with them for days, which looks like a leak. An :class:`ExpiringCache` prevents that, and so does

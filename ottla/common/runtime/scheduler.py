@@ -337,7 +337,8 @@ class _Turn(asyncio.Future[None]):
 
     An ordinary future only schedules its callbacks, so the task would run after the turn had
     ended, and its time would be charged to nobody. This one calls the task's callback itself. It
-    assumes the following of asyncio's tasks, which ``tests/runtime/test_scheduler.py`` exercises:
+    assumes the following of asyncio's tasks, which ``tests/common/runtime/test_scheduler.py``
+    exercises:
 
     1. A task that is given a future calls its ``add_done_callback`` once, with the task's context,
        before it returns to the loop. It does so for a subclass even if it is implemented in C.

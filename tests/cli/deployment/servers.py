@@ -14,7 +14,7 @@ from ottla.cli.deployment.machine import Account, Machine, Patience
 from ottla.cli.deployment.start_checks import check_can_start
 from ottla.cli.failure import CommandError
 from ottla.client.profile import profile_file
-from tests.commands import OTTLA
+from tests.support.commands import OTTLA
 
 STOP_S = 60
 

@@ -14,7 +14,7 @@ from ottla.cli.deployment.workstation import Wanted, make_plan
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from tests.cli.deployment.servers import join_file_of, plan_directory
-from tests.stores.conftest import use_only
+from tests.common.runtime.stores.conftest import use_only
 
 URL = "s3://acme/prod"
 KEYS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "very-secret"}

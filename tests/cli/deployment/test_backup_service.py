@@ -9,7 +9,7 @@ from ottla.cli.deployment.workstation import Wanted, make_plan
 from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from tests.cli.deployment.servers import local_servers, plan_directory
-from tests.stores.conftest import bucket  # noqa: F401
+from tests.common.runtime.stores.conftest import bucket  # noqa: F401
 
 # ruff: noqa: F811
 

@@ -11,7 +11,7 @@ from ottla.client import Admin, ConfigChange, ConfigResource, NewTopic, TopicPar
 from ottla.model.topic_names import CONSUMER_OFFSETS
 from ottla.testing.broker_process import BrokerProcess
 from ottla.testing.forked_brokers import launch
-from tests.commands import run_ottla
+from tests.support.commands import run_ottla
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 

@@ -21,7 +21,7 @@ from ottla.common.security.expiry import DAY_MS
 from ottla.storage.directory.checkpoints import read_meta_properties
 from ottla.storage.directory.quorum_voters import read_voters
 from tests.cli.deployment.servers import LocalServer, join_file_of, loopback_names
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 GIB = 1 << 30
 

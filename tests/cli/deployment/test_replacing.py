@@ -8,7 +8,7 @@ from ottla.cli.main import run
 from ottla.cli.server.probes import why_unhealthy
 from ottla.common.config.addresses import Address
 from tests.cli.deployment.servers import local_servers
-from tests.polling import wait_until
+from tests.support.polling import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(180)]
 

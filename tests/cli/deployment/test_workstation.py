@@ -13,7 +13,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.main import run
 from ottla.client.profile import load_profile
 from tests.cli.deployment.servers import join_file_of, loopback_names
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 
 def plan(*arguments):

@@ -20,7 +20,7 @@ from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, WEB_1
 from tests.client.fake_broker import FakeCluster
 from tests.client.served import ServedCluster
-from tests.polling import until
+from tests.support.polling import until
 
 WEB_9 = TopicPartition("web", 9)
 

@@ -14,8 +14,8 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
-from tests.access.secured_broker import rule
-from tests.grpc_api.running_broker import RunningBroker
+from tests.broker.grpc.running_broker import RunningBroker
+from tests.integration.access.secured_broker import rule
 
 
 class Proxy(grpc.GenericRpcHandler):

@@ -7,7 +7,7 @@ from ottla.client.blocking import Admin, Producer
 from ottla.client.loop_thread import LoopThread
 from ottla.model import errors
 from ottla.model.moves import MoveGoal, MoveGoalKind
-from tests.grpc_api.running_broker import RunningBroker
+from tests.broker.grpc.running_broker import RunningBroker
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, WEB_1
 from tests.client.consumer.test_groups import _fail_at
 from tests.client.served import ServedCluster
-from tests.polling import wait_until
+from tests.support.polling import wait_until
 
 BOTH = {WEB_0, WEB_1}
 

@@ -18,7 +18,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 WEB_0, WEB_1, WEB_2 = (TopicPartition("web", number) for number in range(3))
 

@@ -22,8 +22,8 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
 from tests.client.fake_broker import Damage, FakeCluster, Refusal
-from tests.polling import until
-from tests.seeds import seeds
+from tests.support.polling import until
+from tests.support.seeds import seeds
 
 NOT_LEADER = Refusal(6)
 STORAGE_ERROR = Refusal(56)

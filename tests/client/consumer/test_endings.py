@@ -1,4 +1,4 @@
-"""Stopping commits only what the application has confirmed; see also ``tests/endings``."""
+"""Stopping commits only what the application has confirmed; see also ``tests/client/endings``."""
 
 import signal
 import threading
@@ -13,7 +13,7 @@ from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, take
 from tests.client.consumer.test_groups import committed, member
 from tests.client.served import ServedCluster
-from tests.polling import until
+from tests.support.polling import until
 
 
 def plain(cluster, *topics, **options):

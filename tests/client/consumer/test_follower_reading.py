@@ -20,8 +20,8 @@ from ottla.model.errors import (
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
 from tests.client.fake_broker import Damage, FakeBroker, FakeCluster, Refusal
 from tests.client.fake_log import FakeFollower, FakePartition
-from tests.polling import until
-from tests.seeds import seeds
+from tests.support.polling import until
+from tests.support.seeds import seeds
 
 LEADER, FOLLOWER = 1, 2
 

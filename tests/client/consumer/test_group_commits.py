@@ -22,7 +22,7 @@ from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, WEB_1, fill, offsets, take
 from tests.client.consumer.test_groups import ALL, Listener, committed, member, reads
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 
 def commits(cluster: FakeCluster) -> list[CommitOffsets]:

@@ -7,7 +7,7 @@ import pytest
 from tests.client.consumer.test_consumer import fill
 from tests.client.fake_broker import FakeCluster
 from tests.client.group_failure_world import GroupFailureWorld
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 RECORDS = 30
 

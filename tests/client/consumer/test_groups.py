@@ -25,7 +25,7 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from tests.client.consumer.test_consumer import WEB_0, WEB_1, WEB_2, fill, offsets, take
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 ALL = {WEB_0, WEB_1, WEB_2}
 

@@ -8,7 +8,7 @@ from ottla.client.consumer.delivered import DeliveredRecords, DeliveredToThread
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.common.record.batch import TimestampType
 from ottla.model.ids import TopicPartition
-from tests.polling import until
+from tests.support.polling import until
 
 P0, P1 = TopicPartition("web", 0), TopicPartition("web", 1)
 

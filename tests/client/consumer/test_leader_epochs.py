@@ -11,7 +11,7 @@ from ottla.client.producer.producer import Producer
 from tests.client.consumer.test_consumer import WEB_0, fill, offsets, reading, take
 from tests.client.consumer.test_groups import ALL, member, reads
 from tests.client.test_failover import at_ten, lose_and_replace
-from tests.polling import until
+from tests.support.polling import until
 
 
 async def two_epochs(cluster):

@@ -19,7 +19,7 @@ from ottla.common.record.compression import Codec
 from ottla.model.errors import CorruptMessageError, InvalidRecordError, RefusedError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
-from tests.batches import batch as raw_batch
+from tests.support.batches import batch as raw_batch
 
 WEB_0 = TopicPartition("web", 0)
 

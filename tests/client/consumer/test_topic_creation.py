@@ -12,9 +12,9 @@ from ottla.client.producer.producer import Producer
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
+from tests.broker.grpc.running_broker import RunningBroker
 from tests.client.consumer.test_groups import StoppedConsumer
-from tests.grpc_api.running_broker import RunningBroker
-from tests.polling import until
+from tests.support.polling import until
 
 
 @pytest.fixture

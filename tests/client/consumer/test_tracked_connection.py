@@ -4,7 +4,7 @@ from ottla.coordinator.requests import ConnectionClosed, ConnectionOpened, Consu
 from ottla.model.errors import UnsupportedVersionError
 from tests.client.consumer.test_consumer import WEB_0, fill
 from tests.client.consumer.test_groups import member, reads
-from tests.polling import until
+from tests.support.polling import until
 
 
 def tracked(cluster, kind):

@@ -6,7 +6,7 @@ from ottla.client import Consumer, DeserializationError, Producer, blocking
 from ottla.model.errors import InvalidConfigError
 from tests.client.consumer.test_consumer import WEB_0, WEB_1, offsets, reading, take
 from tests.client.consumer.test_groups import committed, member
-from tests.polling import until
+from tests.support.polling import until
 
 
 async def send(cluster, *values, partition=0):

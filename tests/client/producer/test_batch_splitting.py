@@ -18,7 +18,7 @@ from ottla.model.errors import MessageTooLargeError, OttlaError, OutOfOrderSeque
 from tests.client.fake_broker import FakeCluster
 from tests.client.fake_log import FakePartition
 from tests.client.producer.test_partition_queue import LATE, LOST, Desk, World
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 TOO_LARGE = MessageTooLargeError("too large")
 

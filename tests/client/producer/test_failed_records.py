@@ -18,8 +18,8 @@ from ottla.client.producer.producer import Producer
 from ottla.client.settings import ProducerSettings
 from ottla.model.errors import InvalidRecordError, OttlaError, TransactionAbortableError
 from tests.client.fake_broker import Fault, Refusal
-from tests.polling import until
-from tests.seeds import seeds
+from tests.support.polling import until
+from tests.support.seeds import seeds
 
 BAD = b"bad"
 

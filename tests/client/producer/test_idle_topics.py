@@ -7,7 +7,7 @@ import pytest
 from ottla.client.producer.producer import Producer
 from ottla.client.producer.session import UNLOADED_PARTITIONS_MAX
 from ottla.model.errors import UnknownTopicOrPartitionError
-from tests.polling import until
+from tests.support.polling import until
 
 FORGETFUL = {"metadata_max_age_ms": 20, "retry_backoff_ms": 2, "retry_backoff_max_ms": 10}
 

@@ -25,7 +25,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from tests.client.fake_log import FakePartition
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 WEB_0 = TopicPartition("web", 0)
 LATE = DeliveryTimeoutError("too late")

@@ -22,7 +22,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from tests.client.fake_broker import FakeCluster
-from tests.polling import until
+from tests.support.polling import until
 
 
 async def test_sent_record_is_in_the_log_where_its_metadata_says(cluster: FakeCluster) -> None:

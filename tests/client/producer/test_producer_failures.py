@@ -34,8 +34,8 @@ from tests.client.fake_broker import (
     LateError,
     Refusal,
 )
-from tests.polling import until
-from tests.seeds import seeds
+from tests.support.polling import until
+from tests.support.seeds import seeds
 
 NOT_LEADER = Refusal(6)
 NOT_ENOUGH_REPLICAS_AFTER_APPEND = LateError(20)

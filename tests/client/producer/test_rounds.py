@@ -7,7 +7,7 @@ import asyncio
 from ottla.client.producer.producer import Producer
 from ottla.client.producer.stream import ROUND_WAIT_MAX_MS
 from tests.client.call_count import CallCount
-from tests.polling import until
+from tests.support.polling import until
 
 VALUE = bytes(500)
 LONG_MS = 60_000

@@ -28,7 +28,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from tests.client.fake_broker import FakeCluster, Fault, LateError, Refusal
-from tests.polling import until
+from tests.support.polling import until
 
 WEB = TopicPartition("web", 0)
 

@@ -18,7 +18,7 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from tests.client.fake_broker import AnyFault, FakeCluster, Fault, LateError, Refusal
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 TRANSACTIONS = 40
 

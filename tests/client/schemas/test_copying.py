@@ -13,9 +13,9 @@ from ottla.client.schemas.listing import SINGLE_REQUESTS_MAX, latest_versions
 from ottla.client.schemas.registry import SchemaRegistry
 from ottla.common.schemas.model import Reference, Schema, SchemaType
 from ottla.model.registry import Code
+from tests.broker.http.api.registry.served import served
 from tests.client.schemas.fake_registry import FakeRegistry
-from tests.registry.served import served
-from tests.schemas.examples import OPTIONAL, record
+from tests.common.schemas.examples import OPTIONAL, record
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 

@@ -22,7 +22,7 @@ from ottla.client.schemas.transport import RESPONSE_BYTES_MAX
 from ottla.common.security.tls import server_context
 from ottla.model.errors import InvalidConfigError, InvalidRequestError
 from tests.client.schemas.fake_registry import ANN, USER, FakeRegistry
-from tests.security.test_tls import Authority
+from tests.common.security.test_tls import Authority
 
 TEXT = Schema(SchemaType.AVRO, '"string"')
 

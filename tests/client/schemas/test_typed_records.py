@@ -35,7 +35,7 @@ from ottla.model.errors import InvalidConfigError
 from ottla.v1 import cluster_pb2
 from ottla.v1.share_groups_pb2 import Acknowledgement
 from tests.client.schemas.fake_registry import ANN, USER
-from tests.polling import until
+from tests.support.polling import until
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ from ottla.client.addresses import Address
 from ottla.client.connections import Connections
 from ottla.client.settings import ConnectionSettings, read_settings
 from tests.client.transports.peers import Http2Server, Request, grpc_server
-from tests.security.server_credentials import server_credentials
-from tests.security.test_tls import Authority
+from tests.common.security.server_credentials import server_credentials
+from tests.common.security.test_tls import Authority
 
 
 class BrokersAuthority(Authority):

@@ -12,7 +12,7 @@ import pytest
 from ottla.client import rpc, slow_links
 from ottla.client.errors import BrokerUnavailableError
 from tests.client.transports.links import Link
-from tests.polling import until
+from tests.support.polling import until
 
 SIZE_BYTES = 2_000_000
 BYTES_PER_S = 80_000

@@ -15,7 +15,7 @@ from ottla.model.limits import REQUEST_BYTES_MAX
 from ottla.v1.cluster_pb2 import DescribeClusterResponse
 from tests.client.transports.links import Listener
 from tests.client.transports.peers import GRPC_HEADERS, framed
-from tests.polling import until
+from tests.support.polling import until
 
 PAGE = b"<html>down for maintenance</html>"
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.client.transports.clients import Transport
 from tests.client.transports.test_links import transfer
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(120)]
 

@@ -8,8 +8,8 @@ import pytest
 
 from ottla.client import Admin, Consumer, Keys, OttlaError, Producer, Worker, blocking, host_process
 from ottla.model.ids import TopicPartition
-from tests.grpc_api.running_broker import RunningBroker
-from tests.polling import until
+from tests.broker.grpc.running_broker import RunningBroker
+from tests.support.polling import until
 
 
 class Relay:

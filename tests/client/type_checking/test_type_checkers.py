@@ -17,7 +17,7 @@ from ottla import client
 from ottla.client import blocking
 from ottla.client.serialization import deserializer_for, to_bytes
 from ottla.client.settings import COMPRESSION_CODECS, REQUIRED_ACKS, Acks, CompressionType
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 PROGRAMS = Path(__file__).with_name("programs")
 

@@ -17,7 +17,7 @@ from ottla.client.worker.time_limit import ABANDONED_JOBS_MAX
 from ottla.model.errors import TopicAuthorizationError, UnknownTopicOrPartitionError
 from ottla.v1.share_groups_pb2 import Acknowledgement
 from tests.client.served import ServedCluster
-from tests.polling import until
+from tests.support.polling import until
 
 FIRST = ("web", 0, 0)
 

@@ -12,7 +12,7 @@ from ottla.common.config.addresses import Address
 from ottla.testing.ports import HeldPort
 from ottla.v1.probes_pb2 import ProbeLinkRequest
 from ottla.v1.probes_pb2_grpc import ProbesStub
-from tests.grpc_api.running_broker import RunningBroker
+from tests.broker.grpc.running_broker import RunningBroker
 
 
 class Counting(ProbesServicer):

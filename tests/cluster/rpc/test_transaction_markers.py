@@ -21,7 +21,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import BrokerId, ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from tests.kafka.transactions.scripted import ScriptedTransactions
+from tests.broker.kafka.transactions.scripted import ScriptedTransactions
 
 ME, OTHER = BrokerId(1), BrokerId(2)
 PRODUCER = ProducerIdentity(ProducerId(7), ProducerEpoch(3))

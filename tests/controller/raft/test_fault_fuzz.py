@@ -18,7 +18,7 @@ from ottla.controller.raft.fatal import NodeStoppedError
 from tests.controller.raft.cluster import BrokenPromiseError
 from tests.controller.raft.fuzz import ChangingLife, HardenedSubject, Life, RestoringLife
 from tests.controller.raft.stock_cluster import StockCluster
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 FIRST_SEED = int(os.environ.get("OTTLA_FUZZ_FIRST_SEED", "0"))
 SEEDS = int(os.environ.get("OTTLA_FUZZ_SEEDS", "30"))

@@ -17,7 +17,7 @@ from ottla.controller.raft.settings import RaftSettings
 from ottla.model.ids import BrokerId
 from tests.controller.raft.cluster import Machine
 from tests.controller.raft.network import NoPeers
-from tests.repository import ROOT
+from tests.support.repository import ROOT
 
 ROUNDS = 3
 ACKNOWLEDGED_MIN = 300

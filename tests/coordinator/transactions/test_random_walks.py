@@ -22,7 +22,7 @@ from ottla.model.errors import (
 from ottla.model.ids import ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
 from tests.coordinator.transactions.coordinator import MINUTE_MS, Coordinator
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 STEPS = 300
 IDS = ("payments", "orders")

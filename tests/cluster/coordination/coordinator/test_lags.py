@@ -20,9 +20,9 @@ from ottla.common.runtime.cache import IDLE_MS
 from ottla.coordinator.requests import JoinGroup, MemberProtocol
 from ottla.coordinator.shard import GroupShard
 from ottla.model.limits import LAG_READING_MAX_MS
-from tests.batches import batch
 from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER, START_MS
+from tests.support.batches import batch
 
 
 class Clock:

@@ -6,8 +6,8 @@ from ottla.cluster.coordination.delivery.backlogs import QueueBacklogs
 from ottla.model.errors import TopicFullError
 from ottla.model.queues import KEEP_UNFINISHED
 from ottla.model.share_delivery import AcknowledgeType
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER
+from tests.support.batches import batch
 
 JOB = batch(b"job")
 

@@ -12,7 +12,6 @@ from ottla.model import dead_letters
 from ottla.model.errors import RequestTimedOutError, TopicFullError
 from ottla.model.share_delivery import AcknowledgeType
 from simulation.loop import let_pass
-from tests.batches import batch
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS
 from tests.cluster.coordination.delivery.test_operators import sampled
 from tests.cluster.coordination.delivery.test_sessions import jobs
@@ -23,6 +22,7 @@ from tests.cluster.coordination.delivery.timed import (
     rest,
 )
 from tests.cluster.world import START_MS
+from tests.support.batches import batch
 
 REJECT = AcknowledgeType.REJECT
 

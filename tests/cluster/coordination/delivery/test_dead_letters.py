@@ -8,9 +8,9 @@ from ottla.common.record.batch import split_batches
 from ottla.common.record.builder import BatchBuilder
 from ottla.model import dead_letters
 from ottla.model.share_delivery import AcknowledgeType
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, settle
 from tests.cluster.world import ME, OTHER, START_MS
+from tests.support.batches import batch
 
 ENABLED = {"errors_deadletterqueue_group_enable": "true"}
 SETTINGS = {

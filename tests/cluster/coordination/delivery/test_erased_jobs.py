@@ -7,10 +7,10 @@ from ottla.model import dead_letters
 from ottla.model.erasures import ReachKind
 from ottla.model.jobs import DeliveryState
 from ottla.model.share_delivery import AcknowledgeType
-from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS, reject, written
-from tests.erasures import erase, reach_of, request
+from tests.support.batches import TIMESTAMP_MS, batch
+from tests.support.erasures import erase, reach_of, request
 
 
 async def test_jobs_that_were_read_ahead_are_not_delivered_after_their_erasure(sharing):

@@ -11,10 +11,10 @@ from ottla.model.queues import COPY_RECORD, KEEP_UNFINISHED
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, Sharing
 from tests.cluster.replicas.partitions.test_reclaiming import RESERVE_BYTES, WithFreeSpace
 from tests.cluster.world import OTHER, broker
+from tests.support.batches import batch
 
 QUEUE = {KEEP_UNFINISHED: "true", COPY_RECORD: "true"}
 

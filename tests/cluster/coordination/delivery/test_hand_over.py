@@ -6,8 +6,8 @@ from ottla.cluster.coordination.delivery.partition import RECLAIM_WAIT_MAX_MS
 from ottla.model.errors import InvalidRecordStateError
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcknowledgeType, Reclaim
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 

@@ -22,11 +22,11 @@ from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction, JobRange
 from ottla.model.limits import GROUP_STRING_BYTES_MAX
 from ottla.model.share_delivery import AcknowledgeType
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, settle
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS
 from tests.cluster.coordination.delivery.test_sessions import SECOND, append_unchecked, jobs
 from tests.cluster.world import OTHER, START_MS
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 WAITING, RUNNING, RETRYING = DeliveryState

@@ -17,7 +17,6 @@ from ottla.model.errors import NotLeaderOrFollowerError, PolicyViolationError
 from ottla.model.limits import KIB
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from simulation.loop import let_pass
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, records_in
 from tests.cluster.coordination.delivery.test_sessions import jobs
 from tests.cluster.coordination.delivery.timed import (
@@ -32,6 +31,7 @@ from tests.cluster.coordination.delivery.timed import (
     taken,
 )
 from tests.cluster.world import OTHER, START_MS
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 LARGE = batch(bytes(INLINE_BYTES_MAX), b"b")

@@ -7,11 +7,11 @@ from ottla.cluster.coordination.delivery.tombstones import TOMBSTONE_WAIT_MS
 from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED
 from ottla.model.share_delivery import AcknowledgeType
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from tests.batches import batch
 from tests.cluster.compactions import compactor_of
 from tests.cluster.coordination.delivery.sharing import JOBS
 from tests.cluster.world import ME, OTHER, until
 from tests.storage.compacting import keyed, records_in
+from tests.support.batches import batch
 
 ACCEPT = AcknowledgeType.ACCEPT
 DAY_MS = 86_400_000

@@ -32,9 +32,9 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType
 from ottla.model.share_state import ShareStateRead
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, records_in, settle
 from tests.cluster.world import ME, OTHER, START_MS, until
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 SECOND = TopicPartition("jobs", 1)

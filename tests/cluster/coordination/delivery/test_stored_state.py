@@ -10,12 +10,12 @@ from ottla.model.errors import (
 )
 from ottla.model.share_delivery import AcknowledgeType
 from simulation.loop import let_pass
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS
 from tests.cluster.coordination.delivery.test_operators import sampled
 from tests.cluster.coordination.delivery.test_sessions import jobs
 from tests.cluster.coordination.delivery.timed import in_timed_world, ms_until, outcome, rest
 from tests.cluster.world import ME
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 AWAY = CoordinatorNotAvailableError("away")

@@ -28,12 +28,12 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import PARTITIONS_PER_REQUEST_MAX
 from ottla.model.share_delivery import Acknowledgement, AcknowledgeType, AcquiredRange, Reclaim
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import JOBS, settle
 from tests.cluster.coordination.delivery.test_dead_letters import ENABLED, SETTINGS, reject, written
 from tests.cluster.coordination.delivery.test_hand_over import change_leader
 from tests.cluster.coordination.delivery.test_sessions import SECOND, append_unchecked, jobs
 from tests.cluster.world import OTHER, START_MS, BusyReaders, until
+from tests.support.batches import batch
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW, RETURN = AcknowledgeType
 REFUSAL = PolicyViolationError("no")

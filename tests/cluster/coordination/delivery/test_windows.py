@@ -18,9 +18,9 @@ from ottla.common.record.rewriting import gap, with_records
 from ottla.common.runtime.decoding import INLINE_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.model.share_delivery import AcquiredRange
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import records_in, settle
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.batches import batch
+from tests.support.virtual_time import Threads, in_virtual_time
 
 
 def at(offset, count, size_bytes=300, **options):

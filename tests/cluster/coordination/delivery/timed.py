@@ -16,10 +16,10 @@ from ottla.common.runtime.worker import NOTHING
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from simulation.loop import let_pass, now_ms, run_in_virtual_time
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, Coordinator, Forwarder, Sharing
 from tests.cluster.world import ME, OTHER, START_MS, UPTIME_MS
-from tests.virtual_time import Threads
+from tests.support.batches import batch
+from tests.support.virtual_time import Threads
 
 SECOND = TopicPartition("jobs", 1)
 WAITS = "waits"

@@ -18,14 +18,14 @@ from ottla.common.record.batch import split_batches
 from ottla.common.record.records import iterate_records
 from ottla.common.runtime.files import Buffer
 from ottla.model.ids import Offset
-from tests.batches import batch
 from tests.cluster.coordination.transactions.transactional_world import (
     WEB_0,
     TransactionalWorld,
     producer,
 )
 from tests.cluster.world import until
-from tests.seeds import seeds
+from tests.support.batches import batch
+from tests.support.seeds import seeds
 
 
 async def read(

@@ -17,7 +17,7 @@ from ottla.model.topic_names import CONSUMER_OFFSETS
 from tests.cluster.coordination.transactions.transactional_groups import TransactionalGroups
 from tests.cluster.coordination.transactions.transactional_world import producer
 from tests.cluster.world import ME, OTHER, BusyReaders, error_of, until
-from tests.seeds import seeds
+from tests.support.seeds import seeds
 
 
 @pytest.fixture

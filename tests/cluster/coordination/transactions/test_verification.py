@@ -19,7 +19,6 @@ from ottla.model.errors import (
     TransactionAbortableError,
 )
 from ottla.model.ids import TopicPartition
-from tests.batches import batch
 from tests.cluster.coordination.transactions.transactional_world import (
     WEB_0,
     WEB_1,
@@ -27,6 +26,7 @@ from tests.cluster.coordination.transactions.transactional_world import (
     producer,
 )
 from tests.cluster.world import ME, OTHER, error_of, to_append, until
+from tests.support.batches import batch
 
 
 async def test_newer_requests_let_a_partition_take_part(world: TransactionalWorld) -> None:

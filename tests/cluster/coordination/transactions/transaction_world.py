@@ -26,9 +26,9 @@ from ottla.model.errors import BrokerNotAvailableError, OttlaError
 from ottla.model.ids import BrokerEpoch, BrokerId, TopicPartition
 from ottla.model.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from ottla.model.transactions import TransactionState
+from tests.broker.kafka.data.server import Controller
 from tests.cluster.coordination.coordinator.group_world import LeaseOfTest, TopicsOfWorld
 from tests.cluster.world import World, until
-from tests.kafka.data.server import Controller
 
 
 class LeaderOfTest:

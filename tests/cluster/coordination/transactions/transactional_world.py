@@ -16,8 +16,8 @@ from ottla.common.record.batch import split_batches
 from ottla.model.errors import OttlaError, Result, TransactionAbortableError
 from ottla.model.ids import ProducerEpoch, ProducerId, TopicPartition
 from ottla.model.transactions import ProducerIdentity
-from tests.batches import batch
 from tests.cluster.world import World
+from tests.support.batches import batch
 
 WEB_0 = TopicPartition("web", 0)
 WEB_1 = TopicPartition("web", 1)

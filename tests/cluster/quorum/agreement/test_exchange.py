@@ -14,7 +14,7 @@ from ottla.model.confirmation import Confirmation
 from ottla.model.replacing import replace
 from simulation.loop import let_pass
 from tests.cluster.quorum.controller.controllers import JUMP_DELAY_MS, VirtualClock, with_cluster
-from tests.events import events  # noqa: F401
+from tests.support.events import events  # noqa: F401
 
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS

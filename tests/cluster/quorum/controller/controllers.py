@@ -50,7 +50,7 @@ from ottla.model.image import ClusterImage
 from ottla.v1.controller_pb2 import ControllerRequest, ControllerResponse
 from simulation.loop import now_ms, run_in_virtual_time
 from tests.controller.metadata import CLUSTER_ID, registration
-from tests.polling import until
+from tests.support.polling import until
 
 SESSION_TIMEOUT_MS = 3_000
 BALANCE_INTERVAL_MS = 300_000

@@ -23,7 +23,7 @@ from tests.cluster.quorum.raft.quorum_nodes import (
     a_server,
     an_id,
 )
-from tests.polling import until
+from tests.support.polling import until
 
 FOUNDERS = VoterSet.founders((1, 2, 3))
 NO_VOTERS = VoterSet.founders(())

@@ -23,7 +23,7 @@ from ottla.model.ids import BrokerId
 from ottla.model.replacing import replace
 from simulation.loop import now_ms, run_in_virtual_time
 from tests.cluster.quorum.raft.quorum_nodes import Listening, a_message, an_id
-from tests.polling import until
+from tests.support.polling import until
 
 ME, PEER = BrokerId(1), BrokerId(0)
 VOTERS = {PEER: Address("zero", 1), ME: Address("one", 1)}

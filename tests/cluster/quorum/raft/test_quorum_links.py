@@ -24,7 +24,7 @@ from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.v1 import quorum_pb2
 from tests.cluster.quorum.raft.quorum_nodes import Quorum, a_message, an_id
-from tests.polling import until
+from tests.support.polling import until
 
 VOTER_0, VOTER_1, VOTER_2 = map(BrokerId, range(3))
 OBSERVER = BrokerId(3)

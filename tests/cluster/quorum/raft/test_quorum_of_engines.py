@@ -11,7 +11,7 @@ import pytest
 from ottla.controller.raft.consensus import Role
 from ottla.model.errors import RequestTimedOutError
 from tests.cluster.quorum.raft.quorum_nodes import Quorum, Voting, leaders
-from tests.polling import until
+from tests.support.polling import until
 
 
 @pytest.fixture

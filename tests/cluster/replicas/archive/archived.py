@@ -18,9 +18,9 @@ from ottla.model.replacing import replace
 from ottla.storage.chunks.names import ObjectNames, identity_name
 from ottla.storage.compaction.rules import SegmentToCompact
 from simulation.machines.store import SimulatedStore
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import Sharing
 from tests.cluster.world import START_MS, until
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 

@@ -1,3 +1,3 @@
 """Fixtures of the archive's tests."""
 
-from tests.events import events  # noqa: F401
+from tests.support.events import events  # noqa: F401

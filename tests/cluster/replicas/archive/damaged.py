@@ -11,11 +11,11 @@ from ottla.common.runtime.objects import StoreError
 from ottla.model.archive_repair import ArchiveCheck
 from ottla.storage.chunks.manifest import chunk_at
 from ottla.storage.chunks.names import parse_name
-from tests.batches import batch
 from tests.cluster.replicas.archive.archived import records_of
 from tests.cluster.replicas.archive.keeping import DELAY_MS
 from tests.cluster.replicas.archive.test_archiver import Archiving
 from tests.cluster.world import START_MS
+from tests.support.batches import batch
 
 END = 27
 """Twelve chunks of two records, and one of an aborted transaction."""

@@ -12,7 +12,7 @@ from tests.cluster.replicas.archive.damaged import Damaged
 from tests.cluster.replicas.archive.keeping import DELAY_MS
 from tests.cluster.replicas.archive.test_archiver import Archiving
 from tests.cluster.world import until
-from tests.erasure_values import erasure_of, keyed
+from tests.support.erasure_values import erasure_of, keyed
 
 KEYS = [b"ann", b"bob", b"cy", b"cy", b"ann", b"ann", b"bob", b"ann", b"cy", b"bob"]
 """By offset; each chunk has two records."""

@@ -22,10 +22,10 @@ from ottla.model.errors import InvalidRequestError, OttlaError, UnknownTopicIdEr
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.storage.chunks import manifest
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import settle
 from tests.cluster.replicas.archive.keeping import Keeping
 from tests.cluster.world import ME, OTHER, START_MS, NoPartitionFetcher, World, broker
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 CHECK_MS = 100

@@ -37,9 +37,9 @@ from ottla.storage.chunks.writer import ChunkWriter
 from simulation.loop import let_pass, now_ms
 from simulation.machines.disk import SimulatedDisk
 from simulation.machines.store import SimulatedStore, StoreFaults
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ManualClock
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.batches import batch
+from tests.support.virtual_time import Threads, in_virtual_time
 
 SIZE = len(batch())
 CACHE = DIRECTORY / CACHE_DIRECTORY

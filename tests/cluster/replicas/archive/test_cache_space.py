@@ -9,7 +9,7 @@ from simulation.loop import let_pass
 from simulation.machines.store import StoreFaults
 from tests.cluster.replicas.archive.test_cache import SIZE, singles
 from tests.cluster.world import UPTIME_MS
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.virtual_time import Threads, in_virtual_time
 
 
 async def read_to_its_end(site, number):

@@ -13,7 +13,7 @@ from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from simulation.loop import let_pass, now_ms
 from tests.storage.stored_chunks import batches, examined
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 DELAY_MS = 2 * RETRY_MAX_MS
 CHUNK = examined(batches(0)).entry

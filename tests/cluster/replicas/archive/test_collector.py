@@ -23,7 +23,7 @@ from simulation.loop import let_pass
 from simulation.machines.store import StoreFaults
 from tests.cluster.replicas.archive.keeping import DELAY_MS, SESSION_MS, Keeping
 from tests.cluster.world import ME, OTHER, ManualClock, broker, partition
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 WEB_ID, GONE_ID = UUID(int=1), UUID(int=2)
 

@@ -16,7 +16,7 @@ from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.archive.keeping import DELAY_MS
 from tests.cluster.replicas.archive.test_collector import WEB_ID, Site, created
 from tests.cluster.replicas.archive.turns import Turns
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 
 def collector_of(site, kind=Collector, *, clock=None, delay_ms=DELAY_MS):

@@ -11,8 +11,8 @@ from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
 from ottla.storage.compaction.rules import Aborted, SegmentToCompact
 from simulation.machines.store import SimulatedStore
-from tests.batches import batch
 from tests.cluster.world import START_MS
+from tests.support.batches import batch
 
 UPLOADED_MS = START_MS + 5_000
 

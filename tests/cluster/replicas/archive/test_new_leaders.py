@@ -6,9 +6,9 @@ import pytest
 
 from ottla.common.record.batch import split_batches
 from ottla.model.archive import Archive, ArchivedEpoch
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.world import DIRECTORY, OTHER, until
+from tests.support.batches import batch
 
 RESTARTED = "replica.restarted_at_archive_end"
 

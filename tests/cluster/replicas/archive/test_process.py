@@ -15,11 +15,11 @@ from ottla.common.runtime.idle_class import StarvedError
 from ottla.model.image import TopicImage
 from ottla.model.replacing import replace
 from simulation.loop import now_ms
-from tests.batches import batch
 from tests.cluster.replicas.archive.test_cutting import job_for
 from tests.cluster.world import partition
-from tests.erasure_values import erasure_of
-from tests.virtual_time import in_virtual_time
+from tests.support.batches import batch
+from tests.support.erasure_values import erasure_of
+from tests.support.virtual_time import in_virtual_time
 
 
 @pytest.mark.slow

@@ -16,7 +16,7 @@ from ottla.cluster.replicas.archive.failures import (
 from ottla.model.ids import TopicPartition
 from tests.cluster.replicas.archive.test_cache import singles
 from tests.storage.test_archive_manifest import entry
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 ALL = range(1_000)
 

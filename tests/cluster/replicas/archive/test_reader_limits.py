@@ -27,7 +27,7 @@ from simulation.loop import let_pass
 from tests.cluster.replicas.archive.test_cache import Site, singles
 from tests.cluster.world import ManualClock
 from tests.storage.test_archive_manifest import entry
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 # --- Reading ahead ---
 

@@ -39,11 +39,11 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import DeliveryState, JobAction, JobRange
 from ottla.model.share_delivery import AcknowledgeType
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import GROUP, JOBS, settle
 from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.replicas.archive.archived import WEB, Archived, numbered, records_of, value
 from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, BusyReaders, until
+from tests.support.batches import batch
 
 
 @pytest.fixture

@@ -38,7 +38,7 @@ from tests.cluster.world import (
     broker,
     partition,
 )
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.virtual_time import Threads, in_virtual_time
 
 WEB_ID = UUID(int=1)
 CHECK_MS = 100

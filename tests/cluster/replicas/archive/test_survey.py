@@ -13,9 +13,9 @@ from ottla.model.archive_repair import ArchiveCheck, ArchiveReport
 from ottla.storage.chunks.names import ObjectNames
 from ottla.storage.chunks.writer import ChunkWriter
 from simulation.machines.store import SimulatedStore
-from tests.batches import batch
 from tests.cluster.world import START_MS
-from tests.virtual_time import in_virtual_time
+from tests.support.batches import batch
+from tests.support.virtual_time import in_virtual_time
 
 
 async def committed(bucket, chunks, page_entries):

@@ -17,10 +17,10 @@ from ottla.model.errors import StorageError
 from ottla.tools.health.checks import examine
 from ottla.tools.health.collect import Collector
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
-from tests import polling
-from tests.http_api.served import MEMBER, SETTINGS, Served
-from tests.kafka.network.servers import Client
-from tests.lost_chunks import lose_chunks
+from tests.broker.http.api.served import MEMBER, SETTINGS, Served
+from tests.broker.kafka.network.servers import Client
+from tests.support import polling
+from tests.support.lost_chunks import lose_chunks
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 

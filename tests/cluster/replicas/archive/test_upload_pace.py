@@ -15,9 +15,9 @@ from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.errors import CorruptMessageError
 from ottla.model.limits import MIB
 from simulation.loop import let_pass
-from tests.batches import batch
 from tests.cluster.replicas.archive.test_cutting import job_for
-from tests.virtual_time import in_virtual_time
+from tests.support.batches import batch
+from tests.support.virtual_time import in_virtual_time
 
 SIZE = len(batch())
 

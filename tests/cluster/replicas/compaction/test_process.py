@@ -37,7 +37,7 @@ from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from tests.cluster.compactions import LOG, job_in
 from tests.cluster.world import until
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 
 async def reports_of(process: CompactionProcess, job: CompactionJob) -> list[Report]:

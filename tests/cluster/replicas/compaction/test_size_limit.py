@@ -1,9 +1,9 @@
 """Compaction makes space in a topic at its size limit, whatever its segment size and ratio."""
 
 from ottla.model.errors import TopicFullError
-from tests.batches import batch
 from tests.cluster.compactions import compactor_of
 from tests.cluster.world import until
+from tests.support.batches import batch
 
 VALUE = bytes(1_000)
 

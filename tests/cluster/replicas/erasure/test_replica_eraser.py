@@ -17,13 +17,13 @@ from ottla.model.replacing import replace
 from ottla.storage.log.erasure_note import FILE_NAME, ErasedTo
 from ottla.storage.text_checkpoint import encode_lines
 from simulation.machines.disk import SimulatedCrash
-from tests.batches import batch
 from tests.cluster.compactions import CompactionsHere
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.replicas.rounds.test_rounds import running
 from tests.cluster.world import DIRECTORY, OTHER, START_MS, until
-from tests.erasures import erase, eraser_of, reach_of, request
 from tests.storage.compacting import keyed, records_in
+from tests.support.batches import batch
+from tests.support.erasures import erase, eraser_of, reach_of, request
 
 ADA = b"ada@people.example"
 KEPT = [(0, b"bob", b"0"), (2, b"bob", b"2"), (3, b"eve", b"3"), (5, b"bob", b"5")]

@@ -10,10 +10,10 @@ from ottla.model.errors import DiskFullError, StorageError
 from ottla.model.ids import NO_BROKER, Offset, TopicPartition
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.compactions import fill
 from tests.cluster.replicas.replication.following import turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, error_of, until
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 

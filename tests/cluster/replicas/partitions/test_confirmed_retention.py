@@ -8,8 +8,8 @@ from ottla.common.record.batch import RecordBatch, with_header
 from ottla.model.errors import InvalidTimestampError, OutOfOrderSequenceError
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, receive, until
+from tests.support.batches import batch
 
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS

@@ -12,9 +12,9 @@ import pytest
 from ottla.model.errors import StorageError
 from ottla.storage.log.loss_mark import doubt_end, read_loss_mark
 from ottla.storage.segment.damage import Damage, DamagedLogError
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import CopyingWorld, Pair
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, until
+from tests.support.batches import batch
 
 
 @pytest.fixture

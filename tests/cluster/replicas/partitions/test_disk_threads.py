@@ -15,7 +15,7 @@ from ottla.cluster.replicas.rounds.log_syncs import REQUESTS_PER_ROUND_MAX, LogS
 from ottla.common.runtime.disk_waits import DiskWait
 from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_steps import Stepped
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.virtual_time import Threads, in_virtual_time
 
 # --- The journal ---
 

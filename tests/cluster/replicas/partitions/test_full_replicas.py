@@ -12,7 +12,7 @@ from tests.cluster.replicas.partitions.test_partition_roles import leader_sends
 from tests.cluster.world import DIRECTORY, ME, OTHER
 from tests.storage.test_append_edges import at
 from tests.storage.world import batch
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 RESERVE_BYTES = 80 * KIB
 

@@ -12,7 +12,7 @@ from ottla.model.ids import TopicPartition
 from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_steps import Stepped
 from tests.cluster.world import ME, OTHER, World, broker
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 JOB_MS = 60
 PARTITIONS = 80

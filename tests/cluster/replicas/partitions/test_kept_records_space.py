@@ -8,9 +8,9 @@ import pytest
 from ottla.cluster.replicas.partitions.spare_space import NoSpareSpaceError
 from ottla.cluster.replicas.partitions.truncation import LogTruncator, PlannedTruncation
 from ottla.model.errors import DiskFullError
-from tests.batches import batch
 from tests.cluster.small_disk import RESERVE, SmallWorld
 from tests.cluster.world import DIRECTORY, NO_BROKER
+from tests.support.batches import batch
 
 
 @pytest.fixture

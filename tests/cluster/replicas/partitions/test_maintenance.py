@@ -20,10 +20,10 @@ from ottla.model.limits import RESTART_POINT_BYTES, TAIL_APPEND_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
 from ottla.storage.directory.checkpoints import RECOVERY_POINT_FILE, OffsetCheckpoint
-from tests.backup.test_batches import data, marker
-from tests.batches import batch
 from tests.cluster.replicas.partitions.lone_partition import Fetcher
 from tests.cluster.world import DIRECTORY, ME, OTHER, World, receive, until
+from tests.support.batches import batch
+from tests.tools.backup.test_batches import data, marker
 
 MIB = 1 << 20
 LARGE = batch(bytes(600_000))

@@ -18,7 +18,7 @@ from tests.cluster.replicas.rounds.test_round_steps import Follower
 from tests.cluster.world import ME, OTHER, UPTIME_MS, IdleProgress
 from tests.storage.test_held_appends import sized
 from tests.storage.world import NOW_MS, batch
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 CACHING = {"write_caching": "true"}
 

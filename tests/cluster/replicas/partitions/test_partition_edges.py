@@ -13,11 +13,11 @@ from ottla.common.runtime.worker import WorkerThread
 from ottla.model.archive import Archive
 from ottla.model.errors import NotLeaderOrFollowerError, StorageError
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from tests.batches import batch
 from tests.cluster.coordination.delivery.sharing import settle
 from tests.cluster.world import ME, OTHER, START_MS, Counted, until
 from tests.storage.test_journal import journal_on, new_disk
-from tests.virtual_time import Threads
+from tests.support.batches import batch
+from tests.support.virtual_time import Threads
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from tests.cluster.replicas.partitions.lone_partition import (
 from tests.cluster.world import ME, OTHER
 from tests.storage.test_append_edges import at
 from tests.storage.world import PARTITION
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 LAG_MS = 30_000
 ROLES = pytest.mark.parametrize("take_role", [LonePartition.lead, LonePartition.follow])

@@ -6,9 +6,9 @@ from ottla.cluster.replicas.partitions.producer_eviction import ProducerEviction
 from ottla.common.metrics.producers import COUNTED_CLIENTS_MAX, PERIOD_MS, ProducerMeter
 from ottla.common.runtime.scheduler import work_for
 from ottla.model.producers import VARIOUS
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER
 from tests.storage.test_producer_budget import budget_of
+from tests.support.batches import batch
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from ottla.model.ids import Offset
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, World, broker, receive, until
+from tests.support.batches import batch
 
 BATCH = batch(bytes(50_000))
 RESERVE_BYTES = MIB

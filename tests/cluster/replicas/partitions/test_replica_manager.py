@@ -29,8 +29,8 @@ from ottla.model.replacing import replace
 from ottla.replication.leader import FollowerFetched
 from ottla.storage.directory.partition_directories import truncated_directory, uncommitted_directory
 from ottla.storage.uuid_text import uuid_to_text
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, SlowDisk, World, broker, partition, until
+from tests.support.batches import batch
 
 WEB_0 = TopicPartition("web", 0)
 

@@ -7,8 +7,8 @@ from ottla.model.errors import InvalidProducerEpochError, TopicFullError
 from ottla.model.limits import KIB
 from ottla.model.replacing import replace
 from ottla.model.topic_names import CONSUMER_OFFSETS
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER, START_MS, partition
+from tests.support.batches import batch
 
 VALUE = b"x" * 1_000
 SIZE = len(batch(VALUE))

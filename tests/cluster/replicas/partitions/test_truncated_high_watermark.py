@@ -9,8 +9,8 @@ from ottla.cluster.replicas.partitions.truncation import LogTruncator, PlannedTr
 from ottla.common.record.batch import split_batches
 from ottla.model.errors import StorageError
 from ottla.model.ids import TopicPartition
-from tests.batches import batch
 from tests.cluster.world import NO_BROKER, START_MS, World
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 

@@ -16,7 +16,7 @@ from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.storage.log_config import INT64_MAX
 from simulation.loop import let_pass, now_ms
 from tests.cluster.replicas.rounds.test_round_timing import CLOCK, Log, watching, writing_behind
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 # --- Writing behind ---
 

@@ -5,9 +5,9 @@ import pytest
 from ottla.cluster.api.services import PartitionToFetch
 from ottla.cluster.replicas.reads.read_ahead import ReadAhead
 from ottla.cluster.replicas.reads.reading import ConsumerReader
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import turns
 from tests.cluster.world import until
+from tests.support.batches import batch
 
 ROOM = 700_000
 """For two batches."""

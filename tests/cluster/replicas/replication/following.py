@@ -28,9 +28,9 @@ from ottla.v1.replication_pb2 import (
     FollowRequest,
     FollowResponse,
 )
-from tests.batches import batch
 from tests.cluster.replicas.replication.calls import End
 from tests.cluster.world import ME, OTHER, World, broker, partition, until
+from tests.support.batches import batch
 
 THIRD = BrokerId(3)
 CLUSTER_ID = "c" * 22

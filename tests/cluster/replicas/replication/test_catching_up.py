@@ -15,10 +15,10 @@ from ottla.common.record.batch import split_batches
 from ottla.model.errors import InvalidRequestError
 from ottla.model.limits import FOLLOW_CREDIT_BYTES
 from ottla.storage.format import segment_file
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.replicas.replication.following import THIRD, Leading, turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, partition, until
+from tests.support.batches import batch
 
 RATE = 2_000_000
 BATCH_BYTES = 100_000

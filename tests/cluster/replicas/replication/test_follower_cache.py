@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from ottla.model.limits import FOLLOWER_CACHED_BYTES, MIB
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
+from tests.support.batches import batch
 
 BATCHES = 2 * FOLLOWER_CACHED_BYTES // MIB
 

@@ -22,7 +22,6 @@ from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX
 from ottla.model.replacing import replace
 from ottla.replication.leader import Tick
 from ottla.storage.format import segment_file
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import (
     CREDIT_BYTES,
     THIRD,
@@ -32,6 +31,7 @@ from tests.cluster.replicas.replication.following import (
     turns,
 )
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, broker, until
+from tests.support.batches import batch
 
 # --- What is appended ---
 

@@ -6,10 +6,10 @@ import pytest
 
 from ottla.common.record.batch import RecordBatch, restamped, with_header
 from ottla.model.errors import InvalidRequestError, NotLeaderOrFollowerError
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.world import ME, OTHER, START_MS, receive, until
 from tests.storage.world import marker
+from tests.support.batches import batch
 
 
 @pytest.fixture

@@ -3,8 +3,8 @@
 import asyncio
 
 from ottla.cluster.replicas.replication.send_queue import GATHER_MS_MAX
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import turns
+from tests.support.batches import batch
 
 FIRST = batch(b"first")
 

@@ -11,9 +11,9 @@ from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import Leading
 from tests.cluster.world import ME, OTHER, START_MS, error_of, until
+from tests.support.batches import batch
 
 FIRST = batch(b"a", b"b", producer_id=7, producer_epoch=1, sequence=0)
 SECOND = batch(b"c", producer_id=7, producer_epoch=1, sequence=2)

@@ -12,9 +12,9 @@ from ottla.model.errors import StorageError
 from ottla.model.ids import NO_BROKER, LeaderEpoch, TopicPartition
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
 from ottla.storage.journal.entries import NO_EPOCH, Part, log_key
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import ORDERS, Pair
 from tests.cluster.world import OTHER, World, until
+from tests.support.batches import batch
 
 
 @pytest.fixture

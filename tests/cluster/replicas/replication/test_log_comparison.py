@@ -10,8 +10,8 @@ from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.storage.log.leader_epochs import EpochEnd
 from ottla.storage.log.log import PartitionLog
-from tests.batches import batch
 from tests.cluster.world import START_MS, World
+from tests.support.batches import batch
 
 
 def log_of(world: World, *epochs: tuple[int, int]) -> PartitionLog:

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import CopyingWorld, Pair
 from tests.cluster.small_disk import KEPT, RESERVE, SmallDisk
 from tests.cluster.world import ME, OTHER, partition, until
+from tests.support.batches import batch
 
 
 class SmallCopyingWorld(SmallDisk, CopyingWorld):

@@ -5,8 +5,8 @@ import pytest
 from ottla.cluster.replicas.partitions.recent_appends import RecentAppends
 from ottla.common.record.batch import split_batches
 from ottla.model.limits import TAIL_APPEND_BYTES_MAX
-from tests.batches import batch
 from tests.cluster.world import IdleProgress
+from tests.support.batches import batch
 
 
 def of_producer(producer_id, sequence):

@@ -13,10 +13,10 @@ from ottla.common.record.batch import split_batches
 from ottla.model.errors import DiskFullError, OttlaError
 from ottla.model.ids import NO_BROKER, BrokerEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.replicas.replication.following import turns
 from tests.cluster.world import DIRECTORY, ME, OTHER, broker, partition, until
+from tests.support.batches import batch
 
 
 @pytest.fixture

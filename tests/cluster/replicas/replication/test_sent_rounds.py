@@ -5,9 +5,9 @@ import pytest
 from ottla.cluster.replicas.rounds.sent import ROUNDS_IN_FLIGHT_MAX
 from ottla.model.errors import InvalidRequestError
 from ottla.v1.replication_pb2 import ExcludedPart
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import THIRD, turns
 from tests.cluster.world import ME, OTHER, until
+from tests.support.batches import batch
 
 
 @pytest.fixture

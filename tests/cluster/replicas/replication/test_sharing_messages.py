@@ -24,8 +24,8 @@ from ottla.model.limits import FOLLOW_MESSAGE_BYTES_MAX, MIB
 from ottla.replication.leader import IsrMember
 from ottla.v1.replication_pb2 import FollowPartition
 from simulation.loop import let_pass, run_in_virtual_time
-from tests.batches import batch
 from tests.cluster.world import OTHER
+from tests.support.batches import batch
 
 WHOLE = SimpleNamespace(bytes_max=lambda: FOLLOW_MESSAGE_BYTES_MAX, sent=lambda _: None)
 

@@ -12,7 +12,7 @@ from ottla.cluster.replicas.rounds.log_syncs import (
 from simulation.loop import let_pass
 from tests.cluster.replicas.rounds.test_round_steps import LARGE, Site
 from tests.storage.world import batch
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 COUNT = 6 * SYNC_THREADS
 

@@ -11,7 +11,7 @@ from ottla.model.errors import StorageError
 from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from simulation.loop import let_pass
 from tests.cluster.replicas.rounds.test_round_steps import LARGE, Hosted, Site
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 
 class Replica:

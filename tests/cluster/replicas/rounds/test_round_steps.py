@@ -18,7 +18,7 @@ from ottla.storage.journal.contents import read_journal
 from simulation.loop import let_pass
 from tests.storage.test_journal import DATA, grown, new_disk
 from tests.storage.world import World, batch
-from tests.virtual_time import Threads, in_virtual_time
+from tests.support.virtual_time import Threads, in_virtual_time
 
 FOLLOWER = frozenset({1})
 LARGE = batch(bytes(TAIL_APPEND_BYTES_MAX))

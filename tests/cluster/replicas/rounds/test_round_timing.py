@@ -22,7 +22,7 @@ from ottla.model.limits import WRITE_BEHIND_INTERVAL_MS
 from ottla.storage.journal.entries import Part
 from ottla.storage.log_config import LogConfig
 from simulation.loop import let_pass, now_ms
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 CLOCK = SimpleNamespace(now_ms=now_ms)
 

@@ -14,8 +14,8 @@ from ottla.model.log_condition import LogCondition
 from ottla.storage.directory.log_creation import NewLog
 from ottla.storage.log.salvage import total
 from ottla.storage.log_config import LogConfig
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, World, error_of, until
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 SEGMENT = DIRECTORY / "web-0" / f"{0:020d}.log"

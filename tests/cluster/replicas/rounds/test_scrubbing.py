@@ -5,9 +5,9 @@ import errno
 import pytest
 
 from ottla.model.errors import StorageError
-from tests.batches import batch
 from tests.cluster.replicas.rounds.test_rounds import end_after_start, running, with_topic
 from tests.cluster.world import DIRECTORY
+from tests.support.batches import batch
 
 SECRET = b"ada@people.example"
 

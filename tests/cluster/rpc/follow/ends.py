@@ -17,7 +17,7 @@ from ottla.common.config.brokers.broker_config import TlsConfig
 from ottla.common.security.certificate_files import CertificateFiles
 from ottla.model.errors import BrokerNotAvailableError, InvalidRequestError, StaleBrokerEpochError
 from ottla.model.limits import REQUEST_BYTES_MAX
-from tests.security.issuing import issue
+from tests.common.security.issuing import issue
 
 HOST = "127.0.0.1"
 LEADER, FOLLOWER = 1, 2

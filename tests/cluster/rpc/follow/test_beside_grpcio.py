@@ -10,7 +10,7 @@ from ottla.common.security.broker_secret import BrokerSecret
 from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.limits import KIB, MIB
 from tests.cluster.rpc.follow.ends import LEADER, REJECTION, GrpcioFollower, echoed, wall_ms
-from tests.polling import until
+from tests.support.polling import until
 
 SMALL_WINDOWS = [
     ("grpc.http2.bdp_probe", 0),

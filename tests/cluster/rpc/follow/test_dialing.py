@@ -17,8 +17,8 @@ from ottla.testing.broker_process import free_port
 from simulation.loop import let_pass, now_ms, run_in_virtual_time
 from tests.cluster.rpc.follow.ends import HOST, LEADER, echoed
 from tests.cluster.rpc.follow.test_framing import frame
-from tests.polling import until
-from tests.security.issuing import issue
+from tests.common.security.issuing import issue
+from tests.support.polling import until
 
 tls_only = pytest.mark.parametrize("site", ["tls"], indirect=True)
 

@@ -10,7 +10,7 @@ from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.limits import MIB, ORDINARY_REQUEST_BYTES
 from tests.cluster.rpc.follow.ends import GrpcioFollower, echoed
 from tests.cluster.rpc.follow.test_framing import frame
-from tests.polling import until
+from tests.support.polling import until
 
 plain_only = pytest.mark.parametrize("site", ["plain"], indirect=True)
 

@@ -11,7 +11,7 @@ from ottla.cluster.replicas.replication.link_status import LinkStatus
 from ottla.common.config.addresses import Address
 from ottla.model.errors import BrokerNotAvailableError
 from tests.cluster.rpc.follow.ends import HOST, LEADER, echoed
-from tests.polling import until
+from tests.support.polling import until
 
 plain_only = pytest.mark.parametrize("site", ["plain"], indirect=True)
 GRPC = [(":status", "200"), ("content-type", "application/grpc")]

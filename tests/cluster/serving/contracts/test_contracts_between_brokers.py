@@ -3,8 +3,8 @@
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.common.record.key_hash import crc32_partition, partition_for_key
 from ottla.model.ids import TopicPartition
-from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
+from tests.support.batches import batch
 
 KEYS = [b"key %d" % number for number in range(30)]
 

@@ -16,8 +16,8 @@ from ottla.common.schemas.model import Schema, SchemaType
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import InvalidRecordError
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
-from tests.grpc_api.running_broker import RunningBroker
-from tests.polling import until
+from tests.broker.grpc.running_broker import RunningBroker
+from tests.support.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio(loop_scope="module")]
 

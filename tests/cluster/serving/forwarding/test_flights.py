@@ -11,7 +11,7 @@ from ottla.cluster.serving.forwarding.flights import (
     Flights,
 )
 from simulation.loop import let_pass, now_ms
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 
 class Queue(NamedTuple):

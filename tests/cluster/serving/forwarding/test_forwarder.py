@@ -20,7 +20,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.image import ClusterImage, PartitionImage, TopicImage
-from tests.batches import batch as raw_batch
+from tests.support.batches import batch as raw_batch
 
 WEB = [TopicPartition("web", number) for number in range(20)]
 APPENDED = PartitionAppended(0, 1, -1, 0)

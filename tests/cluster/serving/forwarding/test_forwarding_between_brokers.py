@@ -6,8 +6,8 @@ from ottla.cluster.rpc.forwarding import RUN_RESPONSE_TIMEOUT_MS
 from ottla.cluster.serving.forwarding.leader import Run
 from ottla.common.record.builder import BatchBuilder
 from ottla.model.errors import BrokerNotAvailableError
-from tests.batches import batch
 from tests.simulation.small_cluster import running_cluster
+from tests.support.batches import batch
 
 
 def forward(machine, partition, sequences):

@@ -10,9 +10,9 @@ from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 from simulation.checks.checker import read_whole_log
-from tests.batches import batch
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import begin, do, poll_at
 from tests.simulation.small_cluster import running_cluster
+from tests.support.batches import batch
 
 LETTERS = TopicPartition("dlq.web", 0)
 QUEUE = SubscribeRequest(topic="web", queue=True)

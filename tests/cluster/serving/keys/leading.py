@@ -20,9 +20,9 @@ from ottla.common.runtime.tasks import TaskSupervisor
 from ottla.model.publishers import publisher_id
 from ottla.storage.keys.index_file import Connections, IndexFile
 from ottla.storage.keys.listing import FIRST_DIGEST
-from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.replicas.replication.copying import Pair
 from tests.cluster.world import until
+from tests.support.batches import TIMESTAMP_MS, batch
 
 LONG_MS = 120_000
 LAG_OFFSETS = 50

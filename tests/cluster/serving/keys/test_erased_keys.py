@@ -4,7 +4,7 @@ import pytest
 
 from ottla.model.keys import ABSENT
 from tests.cluster.serving.keys.leading import KeyPair
-from tests.erasures import erase, reach_of
+from tests.support.erasures import erase, reach_of
 
 
 @pytest.fixture

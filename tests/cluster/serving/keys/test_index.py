@@ -25,12 +25,12 @@ from ottla.model.replacing import replace
 from ottla.storage.keys.entries import ALL_OFFSETS, Entry, digest
 from ottla.storage.keys.index_file import Connections, IndexFile
 from ottla.storage.keys.listing import FIRST_DIGEST
-from tests import polling
 from tests.cluster.compactions import compactor_of, keys_in
 from tests.cluster.world import ME, NO_BROKER, START_MS
-from tests.seeds import seeds
 from tests.storage.compacting import keyed
 from tests.storage.world import marker
+from tests.support import polling
+from tests.support.seeds import seeds
 
 SIZES = KeyIndexSizes(
     flush_entries=8, memory_entries=30, block_entries=3, open_files=2, interval_ms=2, retry_ms=2

@@ -32,7 +32,7 @@ from ottla.model.errors import (
 )
 from ottla.model.keys import ABSENT
 from tests.cluster.no_quotas import NoQuotas
-from tests.polling import until
+from tests.support.polling import until
 
 TOPIC = KeyTopic("t")
 LOST, WRITTEN = BrokerNotAvailableError("the link has ended"), AppendOutcome(7)

@@ -24,9 +24,9 @@ from ottla.model.errors import (
     ThrottlingQuotaExceededError,
 )
 from ottla.model.keys import ABSENT
-from tests.batches import TIMESTAMP_MS, batch
 from tests.cluster.serving.keys.leading import LAG_OFFSETS, KeyPair, request, started
 from tests.cluster.world import ME, OTHER, BusyReaders, until
+from tests.support.batches import TIMESTAMP_MS, batch
 
 
 @pytest.fixture

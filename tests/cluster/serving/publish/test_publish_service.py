@@ -41,7 +41,7 @@ from ottla.model.errors import (
 from ottla.model.image import ClusterImage, PartitionImage, QuotaEntity, TopicImage
 from ottla.model.limits import MIB
 from tests.cluster.world import ManualClock
-from tests.polling import until
+from tests.support.polling import until
 
 NOW_MS = 1_700_000_000_000
 

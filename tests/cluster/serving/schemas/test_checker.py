@@ -15,8 +15,8 @@ from ottla.common.schemas.errors import (
 )
 from ottla.common.schemas.model import CompatibilityLevel, SchemaVersion
 from ottla.model.limits import MIB
-from tests.polling import until
-from tests.schemas.formats import avro, json_schema, proto3
+from tests.common.schemas.formats import avro, json_schema, proto3
+from tests.support.polling import until
 
 pytestmark = pytest.mark.integration
 

@@ -22,7 +22,7 @@ from ottla.model.errors import (
 )
 from ottla.model.ids import TopicPartition
 from simulation.loop import let_pass, now_ms
-from tests.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time
 
 OBJECTS = 30
 

@@ -12,9 +12,9 @@ from ottla.common.record.compression import Codec
 from ottla.common.schemas.codec.framing import prefix_of
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.serving.services.test_produce_edges import service_of
 from tests.cluster.world import error_of, to_append
+from tests.support.batches import batch
 
 
 def begin(service, *batches):

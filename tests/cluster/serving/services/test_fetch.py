@@ -25,8 +25,8 @@ from ottla.model.ids import LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.model.limits import FETCH_RESPONSE_BYTES_MAX, FETCH_WAIT_MAX_MS
 from ottla.model.replacing import replace
 from ottla.storage.format import segment_file
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World, until
+from tests.support.batches import batch
 
 
 def at(

@@ -8,10 +8,10 @@ from random import Random
 import pytest
 
 from ottla.cluster.api.services import FetchFailed, FetchLimits, PartitionFetched
-from tests.batches import batch
 from tests.cluster.serving.services.test_fetch import at, fetch, wait_until_waiting
 from tests.cluster.serving.services.test_fetch_stream import PLENTY, Reader
 from tests.cluster.world import World, until
+from tests.support.batches import batch
 
 WAIT_MS = 60_000
 SEEDS = range(30)

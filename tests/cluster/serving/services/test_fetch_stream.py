@@ -21,8 +21,8 @@ from ottla.model.errors import (
 from ottla.model.ids import Offset, TopicPartition
 from ottla.model.limits import FETCH_CREDIT_BYTES_MAX, PARTITIONS_PER_REQUEST_MAX
 from ottla.storage.format import segment_file
-from tests.batches import batch
 from tests.cluster.world import DIRECTORY, ME, OTHER, BusyReaders, World
+from tests.support.batches import batch
 
 Response = list[PartitionFetched | FetchFailed]
 PLENTY = 1 << 30

@@ -19,9 +19,9 @@ from ottla.model.errors import (
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.replication.follower import LinkOpened
-from tests.batches import batch
 from tests.cluster.replicas.replication.following import THIRD, Leading
 from tests.cluster.world import ME, OTHER, broker, error_of, receive
+from tests.support.batches import batch
 
 ORDERS_0 = TopicPartition("orders", 0)
 HERE, THERE = "rack-1", "rack-2"

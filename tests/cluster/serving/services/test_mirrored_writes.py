@@ -16,8 +16,8 @@ from ottla.model.errors import (
 from ottla.model.limits import MIB
 from ottla.model.mirroring import MirrorReport
 from ottla.model.transactions import ProducerIdentity
-from tests.backup.test_batches import data, placed
-from tests.backup.test_service import COPY, Restoring
+from tests.tools.backup.test_batches import data, placed
+from tests.tools.backup.test_service import COPY, Restoring
 
 SOURCE = "kafka://old:9092/copy"
 REPORT = MirrorReport(100)

@@ -13,9 +13,9 @@ from ottla.common.runtime.disk_waits import DiskWait
 from ottla.model.errors import DiskStalledError, InvalidRequestError, OttlaError, StorageError
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.limits import MIB, PARTITIONS_PER_REQUEST_MAX
-from tests.batches import batch
 from tests.cluster.quorum.controller.control_plane import code, codes
 from tests.cluster.world import DIRECTORY, ME, OTHER, START_MS, BusyReaders, World
+from tests.support.batches import batch
 
 EARLIEST, LATEST = SpecialPosition.EARLIEST, SpecialPosition.LATEST
 MAX_TIMESTAMP = SpecialPosition.MAX_TIMESTAMP

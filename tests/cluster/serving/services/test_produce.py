@@ -34,7 +34,6 @@ from ottla.model.limits import (
     TAIL_APPEND_BYTES_MAX,
 )
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.world import (
     ME,
     OTHER,
@@ -45,6 +44,7 @@ from tests.cluster.world import (
     to_append,
     until,
 )
+from tests.support.batches import batch
 
 ALL, LEADER, NONE = -1, 1, 0
 

@@ -27,8 +27,8 @@ from ottla.model.limits import PRODUCE_TIMEOUT_MAX_MS
 from ottla.model.publishers import PUBLISHER_ID_MIN
 from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from tests.batches import batch
 from tests.cluster.world import ME, OTHER, error_of, to_append
+from tests.support.batches import batch
 
 
 def service_of(world, **options):

@@ -16,9 +16,9 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace
 from ottla.model.topic_names import SCHEDULED_RECORDS
-from tests.batches import batch
 from tests.cluster.serving.services.test_produce_edges import produce, service_of
 from tests.cluster.world import error_of, to_append
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 

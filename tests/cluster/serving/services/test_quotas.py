@@ -10,7 +10,7 @@ from ottla.cluster.serving.services.client_rates import Quota, QuotaWindows
 from ottla.cluster.serving.services.quotas import BrokerQuotasService, quota_for
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import DEFAULT_ENTITY, ClusterImage, QuotaEntity
-from tests.grpc_api.fakes import FixedClock
+from tests.broker.grpc.fakes import FixedClock
 
 PRODUCER, CONSUMER = "producer_byte_rate", "consumer_byte_rate"
 

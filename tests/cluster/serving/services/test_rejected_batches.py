@@ -24,10 +24,10 @@ from ottla.model.errors import (
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import SEQUENCE_MAX
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.serving.services.test_produce_edges import service_of
 from tests.cluster.world import ME, OTHER, to_append
 from tests.storage.test_producer_state import batch as header
+from tests.support.batches import batch
 
 TRANSIENT = [
     ConcurrentTransactionsError,

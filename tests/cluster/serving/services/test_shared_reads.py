@@ -9,8 +9,8 @@ from ottla.common.runtime.scheduler import Work, running_scheduler
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.model.limits import MIB
 from ottla.model.replacing import replace
-from tests.batches import batch
 from tests.cluster.serving.services.test_fetch import at, bases, fetch, fetched
+from tests.support.batches import batch
 
 AT_ONCE = FetchLimits(max_wait_ms=0, min_bytes=0, max_bytes=0)
 

@@ -11,7 +11,7 @@ from ottla.cluster.serving.services.throttled_topics import ThrottledTopicsServi
 from ottla.controller.requests import NewPartitions, NewTopic
 from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import ClusterImage, QuotaEntity
-from tests.grpc_api.fakes import FixedClock
+from tests.broker.grpc.fakes import FixedClock
 
 
 class Metadata:

@@ -12,9 +12,9 @@ from ottla.cluster.serving.services.throttled_records import (
 )
 from ottla.cluster.serving.services.traced import TracedProduceService
 from ottla.model.ids import TopicPartition
-from tests.batches import batch
 from tests.cluster.no_quotas import NoQuotas
 from tests.cluster.world import ME, to_append
+from tests.support.batches import batch
 
 WEB = TopicPartition("web", 0)
 TRACE, PARENT = 0x4BF92F3577B34DA6A3CE929D0E0E4736, 0x00F067AA0BA902B7

@@ -1,0 +1,11 @@
+from __future__ import annotations
+
+import pytest_asyncio
+
+from tests.broker.http.api.registry.served import served
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def api():
+    async with served() as running:
+        yield running
