@@ -8,8 +8,6 @@
 ``volume`` needs its size and 8 GB more of free space. The others are timings: run them alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

@@ -6,8 +6,6 @@ One broker, with batches of 1 KB records. Every run is a whole process, includin
 begins with its input dropped from the page cache. The disk needs three times the size.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -8,8 +8,6 @@ when it ends. Its time goes to the kernel, so being written in Python costs it l
     python -m benchmarks.bare_broker DIRECTORY PARTITIONS synced|cached PORT [FOLLOWER_PORT ...]
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -1,7 +1,5 @@
 """Ready-made batches of a given size, for the benchmarks that do not measure building them."""
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -6,8 +6,6 @@ docs/celery.md quotes its tables. The brokers take turns, each with a new worker
 :mod:`benchmarks.task_sending` measures the senders alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

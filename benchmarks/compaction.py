@@ -6,8 +6,6 @@ topic that is compacted from a certain moment on; another topic gets one record 
 and meanwhile.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

@@ -6,8 +6,6 @@ Pages are loaded as a browser that is left open loads them. The cost is the brok
 less what it takes while nobody looks: the lower of before and after.
 """
 
-from __future__ import annotations
-
 import argparse
 import html
 import re

@@ -6,8 +6,6 @@ answer of the next one, and of that the time since it leads the partition. Then 
 started again, and everything is in sync before the next round.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

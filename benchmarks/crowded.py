@@ -1,7 +1,5 @@
 """What do many connections and many partitions cost a broker, idle and under one client?"""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

@@ -6,8 +6,6 @@ It prints its port. Responses are passed on by the kernel, so that it costs litt
 meant for downloads: each piece of an upload would be delayed again.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -10,8 +10,6 @@ compaction begins by default. Both start with a cold page cache. The run needs u
 size of free space.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

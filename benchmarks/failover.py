@@ -5,8 +5,6 @@ killed, or asked to stop; what counts is the time from then to the next acknowle
 broker is started again, and everything is in sync before the next round.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

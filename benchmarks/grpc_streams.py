@@ -5,8 +5,6 @@ broker is a process of its own with its data on a real disk, synced before every
 (``acks=all``, the defaults of a new topic).
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

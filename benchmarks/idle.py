@@ -1,7 +1,5 @@
 """What do the brokers of ``ottla up`` cost with six partitions and nothing to do?"""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

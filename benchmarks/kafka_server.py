@@ -5,8 +5,6 @@ what it reaches with :mod:`benchmarks.bare_broker`. Each broker is a process of 
 data on a real disk, synced before every acknowledgement (``acks=all``).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from pathlib import Path
 from typing import Final

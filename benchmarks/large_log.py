@@ -5,8 +5,6 @@ restart. Append and read are timed on the log alone, in short turns with a small
 client and a disk wander by more than the 10 % that are asked about.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -9,8 +9,6 @@ destination to its last. The delay is from a change in the source to its row in 
 which are added to both databases directly.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import subprocess

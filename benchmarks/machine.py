@@ -1,7 +1,5 @@
 """What can this machine do at best? Memory, loopback, page cache and disk, from Python."""
 
-from __future__ import annotations
-
 import os
 import platform
 import socket

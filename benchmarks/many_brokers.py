@@ -8,8 +8,6 @@ the metadata log on a link to every voter, sends heartbeats with a view, and res
 Their heartbeats are spread over the interval, as those of separate machines are.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

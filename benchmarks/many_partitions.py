@@ -1,7 +1,5 @@
 """What do 1,000 partitions with three replicas each cost three brokers of one machine?"""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

@@ -7,8 +7,6 @@ its default settings, and a host of its own whose link can be delayed, so this n
 the growth of the copy after a warm-up; start-up is not counted.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

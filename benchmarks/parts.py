@@ -4,8 +4,6 @@
 both removed, what remains is the client protocol, validation and the log. The variants take turns.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from contextlib import ExitStack

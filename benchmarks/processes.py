@@ -1,7 +1,5 @@
 """What processes use, as Linux tells it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time

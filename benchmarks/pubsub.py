@@ -3,8 +3,6 @@
 The clients run in this process. :mod:`benchmarks.interfaces` has the other uses of these calls.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import AsyncExitStack

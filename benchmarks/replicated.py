@@ -4,8 +4,6 @@ Replication factor 3, ``acks=all``, synced on every in-sync replica before it is
 byte is written, synced and sent over loopback three times, and the load generator shares the cores.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import defaultdict

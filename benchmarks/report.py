@@ -4,8 +4,6 @@ A figure is the median of several rounds with the lowest and the highest beside 
 the machines that run this are shared and single rounds wander.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """What does it cost to start a broker that has data, after a stop and after ``kill -9``?"""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -5,8 +5,6 @@ python -m benchmarks.run --only storage     # one of them
 python -m benchmarks.run --only large-log --log-gb 2
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

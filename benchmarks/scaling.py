@@ -4,8 +4,6 @@ One producer, eight partitions with one replica each. It can grow only while cor
 spare, so the busy cores stand beside each figure, and what a core of the brokers achieves.
 """
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from contextlib import ExitStack

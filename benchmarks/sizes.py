@@ -1,7 +1,5 @@
 """How large the benchmarks of flat curves are; each field is an option of ``benchmarks.run``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """How long until the command line answers, and until one broker or three of them serve?"""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

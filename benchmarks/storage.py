@@ -5,8 +5,6 @@ What the page cache and the disk behind it do at a moment therefore meets both, 
 below what makes the kernel hold writers back.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

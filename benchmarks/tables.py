@@ -6,8 +6,6 @@ It prints the tables of docs/tables.md. A rate is per second of the reader's CPU
 threads, so it depends little on other load. The readers take turns in each round.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

@@ -3,8 +3,6 @@
 Both versions of the client send to the same three brokers. Each turn is a new process.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Sequence
 from typing import Final

@@ -5,8 +5,6 @@ short round with one and then a short round with the other, so that what else th
 both alike. Ottla has synced what it acknowledges; Apache Kafka, with its defaults, has not.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time

@@ -5,8 +5,6 @@ confluent-kafka takes dictionaries or messages, so it is given functions that we
 classes. No records are sent: that costs the same for all types.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

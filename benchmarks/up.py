@@ -1,7 +1,5 @@
 """``ottla up`` with three brokers, as a user starts it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@ The exit status is 1 if a case failed that ``expectations.toml`` does not excuse
 77 if a suite or a case could not be run, and 0 if all were run.
 """
 
-from __future__ import annotations
-
 import argparse
 import datetime as dt
 import signal

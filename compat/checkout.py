@@ -4,8 +4,6 @@ A result belongs to a commit only if the checkout has no other changes, untracke
 The files that hold results do not count, so that one run after another can write them.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterable
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Installs Kafka Connect for a check, and tells a missing prerequisite from a corrupt download."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 

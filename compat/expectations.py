@@ -16,8 +16,6 @@
 A case that is named nowhere is expected to pass.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -12,8 +12,6 @@ This module uses the standard library only::
     scripts/setup-compat librdkafka kcat    # some
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

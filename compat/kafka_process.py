@@ -1,7 +1,5 @@
 """One node of Apache Kafka in a process of its own, which can be killed and started again."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import subprocess

@@ -4,8 +4,6 @@ Each function returns the command that sends ``access.log`` in a directory to a 
 shipper keeps is in that directory, too.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path

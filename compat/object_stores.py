@@ -5,8 +5,6 @@ Ctrl-C. Their URLs always name the endpoint, and their environments always have 
 client contacts a cloud or its metadata service.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import os

@@ -1,7 +1,5 @@
 """``docs/compatibility.md``, written from the record; ``python -m compat.page`` rewrites it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

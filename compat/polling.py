@@ -1,7 +1,5 @@
 """How checks, benchmarks and demonstrations wait for a condition; tests have their own."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

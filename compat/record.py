@@ -4,8 +4,6 @@
 the commit of its run. A run replaces the suites that it completed and leaves the others.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """How a case went, and how that compares with what was expected of it."""
 
-from __future__ import annotations
-
 import enum
 import json
 from collections.abc import Sequence

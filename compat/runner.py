@@ -4,8 +4,6 @@ Every suite that was asked for ends with at least one result. A missing prerequi
 run"; a corrupt download, a failed build, and a suite that reports no case become failures.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

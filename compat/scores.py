@@ -1,7 +1,5 @@
 """The score of a suite: how many cases passed, and which did something unexpected."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ token, with encryption and without (``SASL_SSL``, ``SASL_PLAINTEXT``). :data:`US
 and everybody may do everything that no rule speaks of.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ Other checks install missing programs with ``python -m compat.system_packages jq
 Programs in :data:`TOOLCHAINS` are only looked for, because Debian's versions of them are too old.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -8,8 +8,6 @@ Apache Kafka comes from the same jars as its command-line tools: one node that i
 controller at once, with the settings that its one broker needs.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -4,8 +4,6 @@
 other path is an error, as is the scope ``invalid_scope``. ``GET /keys`` has the public key.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

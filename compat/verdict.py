@@ -10,8 +10,6 @@ Shell scripts run their downloads through this file, which needs only the standa
     python -P compat/verdict.py pip install duckdb
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -8,8 +8,6 @@ group gives it; when the second has seen five, it leaves, and what it was done w
 No order is missed. Try it again: the group goes on where it was.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -4,8 +4,6 @@ The first tenth of a second goes into imports. Ctrl-C ends them as it ends every
 status and without a traceback.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import sys

@@ -5,8 +5,6 @@ in a second terminal, and a comment ``# prints: TEXT`` is compared with its line
 block installs Ottla elsewhere. The gate runs ``make test``, and ``make containers`` runs Compose.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

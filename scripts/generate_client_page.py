@@ -4,8 +4,6 @@ A field of a settings class is the setting, its default the default, and the tex
 description.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -8,8 +8,6 @@ The page omits the values that a setting's name, default and description imply. 
 and the error for a wrong value state them exactly.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable, Iterator

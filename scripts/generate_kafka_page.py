@@ -3,8 +3,6 @@
 It is made of the lists of handlers from which a broker takes its answer to ApiVersions.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from typing import cast

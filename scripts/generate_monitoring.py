@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Make the alert rules, the dashboard and the list of alerts from scripts/monitoring_signals.py."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -11,8 +11,6 @@ keep them at older ones, so the checks are cut out; that the code runs with the 
 in ``pyproject.toml`` is tried instead (``scripts/try_versions``).
 """
 
-from __future__ import annotations
-
 import argparse
 import filecmp
 import re

@@ -4,8 +4,6 @@ The rules follow those of ``buf lint`` that the released names allow, and need o
 A file is public if it is in ``proto/ottla/v1``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -4,8 +4,6 @@ By the command line and by the Python client. The first argument says what this 
 Further arguments name installed extras, each of which is used instead. ``--extras`` lists them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The panel and the alert for the memory of groups and transactional ids."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from monitoring_types import WARNING, Alert, Signal

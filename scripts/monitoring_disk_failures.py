@@ -1,7 +1,5 @@
 """The signals of failing disks; see ``scripts/monitoring_signals.py``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from monitoring_types import CRITICAL, WARNING, Alert, Signal

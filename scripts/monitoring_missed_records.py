@@ -1,7 +1,5 @@
 """The signals of records that were deleted unread; see ``scripts/monitoring_signals.py``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from monitoring_omissions import rate_of_queues

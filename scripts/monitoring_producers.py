@@ -1,7 +1,5 @@
 """The panels and the alert for the memory of idempotent producers."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from monitoring_types import WARNING, Alert, Signal

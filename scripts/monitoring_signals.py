@@ -6,8 +6,6 @@ In a query, ``$job`` selects the brokers and ``$window`` is the range of a rate.
 ``scripts/generate_monitoring.py`` makes the files.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from monitoring_backups import BACKUP_SIGNALS

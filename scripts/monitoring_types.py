@@ -1,7 +1,5 @@
 """The types of the signals and alerts in ``scripts/monitoring_signals.py``."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 CRITICAL: Final = "critical"

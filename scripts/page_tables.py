@@ -3,8 +3,6 @@
 What stands above the marker is written by hand and left alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping

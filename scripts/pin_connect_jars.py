@@ -3,8 +3,6 @@
 For newer versions, change them below and run this. It needs Apache Maven.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """``make simulate``, or ``python -m simulation``: the options. ``report.py`` runs the seeds."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Puts the log events of simulated brokers into the history."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterator

@@ -12,8 +12,6 @@ Tasks are numbered and hashed by their number, because asyncio keeps them in set
 otherwise differ from run to run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

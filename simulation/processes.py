@@ -4,8 +4,6 @@ A process that ends without an outcome has crashed. Python has then printed its 
 the exception came from. A process whose virtual time stands still prints its stack, and exits.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import gc
 import os

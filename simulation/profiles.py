@@ -1,7 +1,5 @@
 """The profiles that ``make simulate`` offers: each a mix of workloads and faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs seeds in parallel, and prints their outcomes in order."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import Counter

@@ -17,8 +17,6 @@
 =====================  ===========================================================================
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -13,8 +13,6 @@ Events are recorded twice: the last few hundred in readable form, and all of the
 A broken invariant raises :exc:`Violation` where it is detected, which ends the simulation.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -18,8 +18,6 @@ that are installed for their interpreter. Only for "neighbours" do both versions
 The status is 1 if a measurement failed, and 77 if a load is not available here.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -4,8 +4,6 @@ The machine's speed drifts, so a ratio is taken within each round, between two a
 table shows the median of these ratios, with the lowest and the highest.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ A version's import path is a directory with two links: ``ottla`` to that version
 ``benchmarks`` to the working tree's. So the same load programs run with each version's client.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Every trial has new topics, so each broker leads as many partitions, whatever happened before.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A healthy cluster on ordinary links and disks. None of this may demote a broker."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The ways in which one machine is degraded, by the names that ``FAULTS=`` takes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -7,8 +7,6 @@ Namespaces, devices and routes have no other owner than descriptors and the proc
 so the kernel removes them when those are gone.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import mmap

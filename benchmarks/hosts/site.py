@@ -1,7 +1,5 @@
 """A cluster on hosts of its own, and the probes that observe it."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The tables of ``degraded`` and ``distance``."""
 
-from __future__ import annotations
-
 import itertools
 import statistics
 from collections.abc import Sequence

@@ -16,8 +16,6 @@ The status is 1 if a measurement failed, and 77 if one could not run here. A mis
 change it.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import signal

@@ -4,8 +4,6 @@ A *row* is one workload through one interface, and is named like ``waiting.publi
 compared with the same interface of an earlier Ottla, the *base*, and with the peers that it lists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The manual's table for choosing an interface."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Measurements of the command line, from a command's start to its exit."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

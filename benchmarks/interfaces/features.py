@@ -1,7 +1,5 @@
 """Measurements of what is built on records, in the form of :mod:`benchmarks.interfaces.records`."""
 
-from __future__ import annotations
-
 import base64
 import html
 import json

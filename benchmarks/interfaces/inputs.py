@@ -4,8 +4,6 @@ A load reports a :class:`Tally` of what it has written or read, and two tallies 
 have the same records in any order.
 """
 
-from __future__ import annotations
-
 import random
 import string
 from collections.abc import Iterable, Mapping, Sequence

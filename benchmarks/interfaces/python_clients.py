@@ -7,8 +7,6 @@ connecting and the checksums.
 Producers are idempotent, and so wait for all in-sync replicas. Other settings are the defaults.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

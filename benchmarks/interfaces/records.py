@@ -4,8 +4,6 @@ A measurement is a context manager that provides one round as a function. It pre
 before the first round, and checks it after the last.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final

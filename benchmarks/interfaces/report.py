@@ -4,8 +4,6 @@ The machine's speed drifts, so a ratio is taken within each round. Like a figure
 median of the rounds.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from statistics import median

@@ -1,7 +1,5 @@
 """The clusters of a run, and the loads that all workloads share."""
 
-from __future__ import annotations
-
 import math
 import operator
 import os

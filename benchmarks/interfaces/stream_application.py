@@ -5,8 +5,6 @@ python stream_application.py streams|quix SETTINGS SOURCE TARGET COUNT STATE_DIR
 It runs in ``.venv-streams``, and prints its rate from the first record on, and its whole time.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import sys

@@ -3,8 +3,6 @@
 With ``--form bytes`` it converts nothing, which is the floor. The time includes connecting.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -12,8 +12,6 @@ The exit status is as for `make bench-peers`. DOCS=1 needs reliable rounds of on
 machine, from a clean checkout. Runs with SCALE below 1 are not kept.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -4,8 +4,6 @@
 the keys that are read. ``failover`` kills a process, and prints the outage of writes and of reads.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """The table of the key benchmark, and its goals, which compare Ottla's figures with each other."""
 
-from __future__ import annotations
-
 import operator
 import statistics
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The measurements. A topic has one partition, as the peers have one Raft group."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

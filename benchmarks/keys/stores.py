@@ -1,7 +1,5 @@
 """The asyncio clients of the three systems, behind one interface. Each has its own connection."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator, Sequence

@@ -7,8 +7,6 @@ how the worker drains it. It repeats that with one thread and ``acks_late``, and
 a fixed rate. Each task appends its latency to a file.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -8,8 +8,6 @@ are sent at a fixed rate, each with the time at which it was due. The first part
 :mod:`benchmarks.load.programs`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -3,8 +3,6 @@
 Systems state it as settings of librdkafka, which are empty for a cluster without security.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import ssl

@@ -5,8 +5,6 @@ The franz-go load (``applications``) and the Python loads (``python_tasks`` and 
 CPU time is read at those two lines, so connecting and closing do not count.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

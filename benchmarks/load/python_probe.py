@@ -3,8 +3,6 @@
 Latency counts from when a record was due. The output is that of ``applications/main.go``.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -6,8 +6,6 @@ The tasks of a process share one producer. The output is that of ``applications/
 :func:`measure` also runs other operations in this way.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -5,8 +5,6 @@
 With ``memory://``, nothing leaves the process, which shows the framework's own cost.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

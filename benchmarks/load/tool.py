@@ -5,8 +5,6 @@ would be the binding's. librdkafka is the one in the wheel of ``confluent-kafka`
 the client of NATS, are Debian's.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping

@@ -9,8 +9,6 @@ Measuring needs a clean checkout, and a changed README is a change, so write the
 The exit status is as for `make bench-peers`. It is also 1 if DOCS=1 could not write a table.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

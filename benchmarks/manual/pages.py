@@ -1,7 +1,5 @@
 """Writes the tables into docs/benchmarks.md and the README, each independently of the others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ Each piece keeps its rounds in its own directory. The rounds of a scenario that 
 interrupted are never used.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Collection, Sequence
 from pathlib import Path

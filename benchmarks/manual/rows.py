@@ -3,8 +3,6 @@
 The rows are fixed before anything is measured, so losses appear just as wins do.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -4,8 +4,6 @@ A figure that has only doubted rounds is *unreliable*. If one figure is unreliab
 table is not written at all, so it never shows only those rows that went well.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -20,8 +20,6 @@ is 77 if a system or a load is not available here; the rest is measured.
 Kafka also takes turns with flush.messages=1. `make bench-manual` runs this for the manual's tables.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

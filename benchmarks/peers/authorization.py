@@ -5,8 +5,6 @@ broker, no encryption, one small record in each, and many under way, which share
 :mod:`benchmarks.peers.timed_broker` says how it is timed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Final

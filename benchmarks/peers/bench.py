@@ -4,8 +4,6 @@ Systems run side by side and take turns, and another one begins each round. Befo
 left of the last one is written to disk and given time to end.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

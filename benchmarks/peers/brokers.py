@@ -5,8 +5,6 @@ time per record does: if it stayed the same, twice the brokers on twice the core
 as much.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

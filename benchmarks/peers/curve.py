@@ -4,8 +4,6 @@ A round offers rising rates to one system. As soon as the clients have drained t
 first is offered again, which shows whether the brokers recover.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ The outage ends when a record is acknowledged that was due after the leader was 
 may have been acknowledged by that leader. The leader may be the controller too, as chance has it.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from typing import Final

@@ -4,8 +4,6 @@ One record at a time shows what a lone, waiting caller sees, and counts a stall 
 works send at a fixed rate, so their percentiles are free of coordinated omission.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ Each work is a scenario of its own, so it can be selected and repeated alone. Co
 share the running systems. A system gets one long warm-up, and a short one for each work.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Callable, Iterator, Mapping

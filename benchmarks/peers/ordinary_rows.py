@@ -1,7 +1,5 @@
 """The rows of the tables for ordinary traffic, the curve, and the consumer of many partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -3,8 +3,6 @@
 The report has parts, each of which names its own command and commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

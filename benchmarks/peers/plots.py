@@ -1,7 +1,5 @@
 """Pictures of the rounds. A system has the same colour in all; what is doubted has a ‡."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The rows of the tables that :mod:`benchmarks.peers.queues` fills."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from benchmarks.peers.table import Row, Sections

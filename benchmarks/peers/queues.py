@@ -5,8 +5,6 @@ systems take turns for each number of workers. A queue has one partition, as NAT
 With several leaders, librdkafka waits at each in turn, and that would be all that latency shows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final

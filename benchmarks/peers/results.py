@@ -5,8 +5,6 @@ report can be put together from several runs, and from one that was interrupted.
 marks each scenario that ran to its end without a failure.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field

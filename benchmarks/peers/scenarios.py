@@ -1,7 +1,5 @@
 """The scenarios, by the names that ``ONLY=`` takes."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final

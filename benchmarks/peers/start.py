@@ -1,7 +1,5 @@
 """How long three new brokers take until they serve, and what each uses while it is idle."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from typing import Final

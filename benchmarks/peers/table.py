@@ -1,7 +1,5 @@
 """A table: a row for each work, a column for each system."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """One client writes to four partitions as fast as it can, then another reads it all."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final

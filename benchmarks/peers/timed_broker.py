@@ -8,8 +8,6 @@ timed in its place, in processor time of the thread, without the service behind 
 four, by lot, goes past the check, which tells what the stopwatch itself costs.
 """
 
-from __future__ import annotations
-
 import mmap
 import random
 import struct

@@ -3,8 +3,6 @@
 Single passes are too noisy, so the last few are compared with as many before them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import mean
 from typing import Final

@@ -1,7 +1,5 @@
 """The neighbours, and the shapes of overload."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from functools import partial

@@ -1,7 +1,5 @@
 """The options of single scenarios."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final

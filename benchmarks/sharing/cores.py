@@ -3,8 +3,6 @@
 Among the clients, probes have priority. Otherwise their latency would be that of their own core.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ to which its other rows are related. The probes run one after the other, and do 
 a fixed delay would shrink every ratio. A neighbour that ends or does no work fails its row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial

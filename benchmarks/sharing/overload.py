@@ -5,8 +5,6 @@ killed at the end of the window. A write belongs to the phase in which it was du
 acknowledged, its latency is its age at the end of the turn.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

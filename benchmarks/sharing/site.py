@@ -1,7 +1,5 @@
 """A running cluster with the topics that tenants expect."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """The tables of the two scenarios, with several figures per row."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 The first three nodes are broker and controller, as those of Ottla are.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

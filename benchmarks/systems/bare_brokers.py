@@ -1,7 +1,5 @@
 """The machine's limit as one of the systems: processes of :mod:`benchmarks.bare_broker`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """etcd from Debian's packages, as a key-value store only."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Mapping, Sequence

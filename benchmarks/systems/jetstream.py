@@ -1,7 +1,5 @@
 """NATS JetStream, built from its Go module. A stream in files stands for each partition."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

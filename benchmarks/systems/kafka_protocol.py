@@ -4,8 +4,6 @@ Secured brokers have a second listener, on which the load tool logs in by SCRAM 
 whom one of many rules allows its topics. The first listener is the administrator's.
 """
 
-from __future__ import annotations
-
 import secrets
 from abc import abstractmethod
 from collections.abc import Iterator, Mapping, Sequence

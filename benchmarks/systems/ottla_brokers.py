@@ -1,7 +1,5 @@
 """Ottla as it is in this folder, through Kafka's protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 

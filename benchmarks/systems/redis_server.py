@@ -1,7 +1,5 @@
 """One Redis from Debian's packages that syncs every write, as a broker for Celery only."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """What a benchmark may do with brokers, whoever made them: each is a process on loopback."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

@@ -5,8 +5,6 @@ markers of a transaction are written one after another, so it may see one half f
 must follow. At the end another reader reads everything.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Collection

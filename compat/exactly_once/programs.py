@@ -1,7 +1,5 @@
 """Programs that run until they are told to end, and are started again whenever they died."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -15,8 +15,6 @@ that, no two transactions can have read from each other, either. The rest is for
 :mod:`simulation.checks.guarantees` to judge, and whether transfers are whole.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ then. So every word must have the counts 1, 2, 3 and so on, each once, up to wha
 count says: a repeated, lost or disordered step would show.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter, defaultdict

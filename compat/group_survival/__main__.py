@@ -3,8 +3,6 @@
 python -m compat.group_survival --protocol consumer --seed 7 --faults 8
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import shutil

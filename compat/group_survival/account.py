@@ -16,8 +16,6 @@ Times are of one clock. A record may be processed twice when a fault was under w
 since less than :data:`AFTERMATH_S`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

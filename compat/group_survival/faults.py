@@ -1,7 +1,5 @@
 """What is done to members and brokers, one after the other, in an order that a seed chooses."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The members: processes that print a JSON line for each thing that they do."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """One trial: a group, a producer, one fault after the other, and the account."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

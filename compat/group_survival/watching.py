@@ -1,7 +1,5 @@
 """Who writes, and who looks at what the group has committed, all the time."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Mapping, Sequence

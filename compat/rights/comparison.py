@@ -1,7 +1,5 @@
 """Sends a probe to a server as every user, and finds where two servers differ."""
 
-from __future__ import annotations
-
 import zlib
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Where Ottla differs from Kafka on purpose; ``expectations.toml`` has the reason of each case."""
 
-from __future__ import annotations
-
 from fnmatch import fnmatchcase
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Builds any request from values by field name, and reduces a response to what rights decide."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 

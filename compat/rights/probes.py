@@ -7,8 +7,6 @@ and for the internal topics. Requests are harmless when they are allowed: they o
 fail later for another reason, such as an unknown member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """One server under comparison: a connection for each user, and the state that requests refer to."""
 
-from __future__ import annotations
-
 import hashlib
 import socket
 import time

@@ -1,7 +1,5 @@
 """The users who send each request. Their rules never change, so no server has to catch up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """``kafka-acls.sh --add`` and ``--remove``, as far as librdkafka's tests use them: for topics."""
 
-from __future__ import annotations
-
 import argparse
 
 from confluent_kafka.admin import (

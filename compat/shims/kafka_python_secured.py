@@ -4,8 +4,6 @@ Their fixture would start Apache Kafka. ``OTTLA_SECURED`` has a JSON object: the
 security protocol, a user with its password, and ``ca``, the file with the authority's certificate.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import os

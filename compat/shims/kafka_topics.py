@@ -3,8 +3,6 @@
 The tests pass further options, such as a replication factor, which are taken as given.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from typing import Final

@@ -1,7 +1,5 @@
 """One module for each kind of suite; :data:`SUITES` has them all, in the order of a run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from compat.suites import (

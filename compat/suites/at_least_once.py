@@ -6,8 +6,6 @@ checkpoint. Therefore an engine is killed only once its checkpoint is current, a
 shows that a checkpoint or state was lost. The kill of a broker waits for no checkpoint.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -4,8 +4,6 @@ They are written for one broker whose locks last one second. They mostly wait, s
 each run a part of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

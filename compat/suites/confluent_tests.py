@@ -1,7 +1,5 @@
 """Runs confluent-kafka's own integration tests, from its repository."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from compat.installation import CACHE, ROOT, python_of

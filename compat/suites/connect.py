@@ -4,8 +4,6 @@ The worker is killed in the middle each time. Then the copy must be as the origi
 topic, a topic as its copy, record by record.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

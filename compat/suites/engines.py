@@ -5,8 +5,6 @@ count says what every window must have. The engines are large: 1.4 GB, installed
 ask for these suites by name.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

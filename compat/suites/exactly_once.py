@@ -1,7 +1,5 @@
 """Exactly once through other people's transactions, while programs and brokers are killed."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -1,7 +1,5 @@
 """Groups of members in three languages survive what is done to members and brokers."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import time

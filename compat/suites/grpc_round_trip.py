@@ -1,7 +1,5 @@
 """A topic that is written by one protocol is read by the other, and nothing changes."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

@@ -5,8 +5,6 @@ not have; one test checks that very guess. So the guess is taken first, by the c
 are written for one broker: what they ask the first that they find about is expected to be there.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import xml.etree.ElementTree as ET

@@ -18,8 +18,6 @@ A number that does not pass when others run beside it is run again alone: the su
 and the machine may just have been busy.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping, Sequence

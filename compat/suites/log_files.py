@@ -9,8 +9,6 @@ Version 4.3.1 of the tool calls the offsets of every segment non-consecutive tha
 that compaction leaves.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Clients of several languages log in with each mechanism, over TLS."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Each writes a record, reads it in a group and commits, in each way to connect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Clients of the schema registry: confluent-kafka's own tests, and scenarios for three others."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from typing import Final

@@ -5,8 +5,6 @@ one use of a request. The differences in ``compat/rights/deliberate.py`` become 
 which ``expectations.toml`` excuses with their reasons, so that they excuse no other difference.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

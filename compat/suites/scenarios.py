@@ -4,8 +4,6 @@ A step that fails is not retried. The scenarios of confluent-kafka, kafka-python
 the clients that ``make setup`` has installed, so they download nothing.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

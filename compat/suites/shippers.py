@@ -3,8 +3,6 @@
 The lines are numbered, and written all the time, as a web server does it.
 """
 
-from __future__ import annotations
-
 import shutil
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """What a suite is: cases of another project, or a scenario, and a way to run them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Has Sphinx build the repository's Markdown pages, and two generated references, as a site."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator

@@ -5,8 +5,6 @@
 Begin with this for a cache, a search index, or a table in another database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -6,8 +6,6 @@ It goes on at its checkpoint in that directory, also after it was killed. Let Sp
 it knows which of them belong to a batch that was finished.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 python examples/logs/alerts.py https://chat.example/hooks/...
 """
 
-from __future__ import annotations
-
 import sys
 
 from ottla.streams import Application

@@ -3,8 +3,6 @@
 python examples/logs/search.py http://127.0.0.1:9200
 """
 
-from __future__ import annotations
-
 import sys
 
 from ottla.streams import Application

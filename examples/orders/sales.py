@@ -4,8 +4,6 @@ Its position in the log changes in the same transaction as its totals, so each e
 however often the process is killed.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Each product is a key, and its stock is the sum of its events. A command reads t
 decides, and appends a new one on the condition that the product has not changed in between.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import defaultdict

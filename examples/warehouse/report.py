@@ -6,8 +6,6 @@ Run it every hour, after to_iceberg.py. The report and how far it has read chang
 of DuckDB, so it counts each record once, even if it is killed.
 """
 
-from __future__ import annotations
-
 import sys
 
 import duckdb

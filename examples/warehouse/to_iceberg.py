@@ -7,8 +7,6 @@ next run goes on. So it can be killed at any time: no record is missing afterwar
 there twice. If two run at once, the second to commit fails.
 """
 
-from __future__ import annotations
-
 import sys
 
 import pyarrow as pa

@@ -1,7 +1,5 @@
 """Wires a broker's authentication and authorization."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The addresses of a broker that has started."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Wires the archive. A broker without a store has the same parts, which report that it has none."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

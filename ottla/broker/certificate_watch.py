@@ -8,8 +8,6 @@ still work for some clients, such as those that do not verify host names: it sta
 defect, and is not ready. A new certificate with a new defect is never loaded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reports when a broker's certificates expire, in its metrics and to the controller."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.broker.certificate_watch import CertificateWatch, read_validities

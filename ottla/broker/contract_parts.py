@@ -1,7 +1,5 @@
 """Wires what decides the contracts of topics."""
 
-from __future__ import annotations
-
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.serving.contracts.learning import Contracts
 from ottla.cluster.serving.contracts.sampling import Sampler

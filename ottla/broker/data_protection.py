@@ -5,8 +5,6 @@ before it serves any client. It then records what it provides, if that is more, 
 has asked for less.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

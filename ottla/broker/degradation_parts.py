@@ -1,7 +1,5 @@
 """Wires the measurement of delays, and the demotion of degraded brokers."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.broker.control_wiring import ControlParts

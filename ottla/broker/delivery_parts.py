@@ -1,7 +1,5 @@
 """Wires the service that delivers records to share groups."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from ottla.broker.access_parts import authorizer_of

@@ -14,8 +14,6 @@ but responds late, so that any other broker is faster. Some clients wait for it 
 outdated leaders. So it disconnects them again, at growing intervals.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

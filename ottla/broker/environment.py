@@ -1,7 +1,5 @@
 """A broker's environment: a real machine with threads and a network, or a simulation."""
 
-from __future__ import annotations
-
 import random
 import ssl
 import time

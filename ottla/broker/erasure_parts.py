@@ -1,7 +1,5 @@
 """Wires erasures: what applies them to this broker's files, and what starts and reports on them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial

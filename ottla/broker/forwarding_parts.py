@@ -1,7 +1,5 @@
 """Wires a broker's forwarder, and the service that accepts what other brokers forward."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

@@ -1,7 +1,5 @@
 """Wires a broker's group coordinator."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial

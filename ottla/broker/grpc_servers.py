@@ -1,7 +1,5 @@
 """Creates the server of each gRPC listener, with its kind of TLS and its services."""
 
-from __future__ import annotations
-
 import socket
 
 from ottla.broker.grpc.calls import Calls

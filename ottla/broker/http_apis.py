@@ -3,8 +3,6 @@
 All share one cross-site guard, and log in alike. Another API needs its routes, and a prefix here.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Mapping
 from functools import cached_property

@@ -9,8 +9,6 @@ requires:
   already takes them in plaintext.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable

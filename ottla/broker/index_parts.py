@@ -1,7 +1,5 @@
 """Starts a broker's key indexes when it first hosts an indexed partition; until then, nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

@@ -3,8 +3,6 @@
 Each but the last waits for as long as it takes, and periodically logs what it is waiting for.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

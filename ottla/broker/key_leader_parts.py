@@ -1,7 +1,5 @@
 """Wires the leader's side of topics with a key index. It is imported and built at its first use."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

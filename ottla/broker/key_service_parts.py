@@ -1,7 +1,5 @@
 """Wires the service that takes requests by key from any broker to the leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from ottla.broker.control_wiring import ControlParts

@@ -14,8 +14,6 @@ thread drops the connections to all ports at every check, until the loop runs ag
   of the whole process does not count.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Sequence

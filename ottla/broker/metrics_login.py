@@ -1,7 +1,5 @@
 """Decides who may read ``/metrics``, with the same users and ACLs as the other ports."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Wires replica moves: the controller's loop, and the throttle of a broker being filled."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Executor

@@ -1,7 +1,5 @@
 """The results of a broker's health and readiness probes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 

@@ -1,7 +1,5 @@
 """Wires a broker's publish service."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from ottla.broker.control_wiring import ControlParts

@@ -1,7 +1,5 @@
 """The port of the schema registry, and the URLs at which clients find it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

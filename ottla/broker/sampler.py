@@ -1,7 +1,5 @@
 """Samples the state of a broker for ``/metrics``, and a small part of it for its history."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

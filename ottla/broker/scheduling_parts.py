@@ -1,7 +1,5 @@
 """Wires a broker's scheduler, and the intake through which clients reach it."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

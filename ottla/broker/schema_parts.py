@@ -1,7 +1,5 @@
 """Wires a broker's schema registry. Service and API are imported when they are first used."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Builds the services that the servers call, from the parts of a broker."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from ottla import __version__

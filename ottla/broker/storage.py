@@ -4,8 +4,6 @@ A stop does not wait for a stalled disk. It abandons the blocked thread and leav
 because that thread may still use them; the next start recovers them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -11,8 +11,6 @@ neither                                the configured founders; with only bootst
 =====================================  ==========================================================
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.common.config.brokers.broker_config import BrokerConfig

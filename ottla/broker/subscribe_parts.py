@@ -1,7 +1,5 @@
 """Wires a broker's subscriptions, and the relay that serves those of all brokers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor

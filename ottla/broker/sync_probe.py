@@ -25,8 +25,6 @@ The image is never older than this start: a broker is ready only after it has ap
 registration, which removes its previous process from the in-sync sets.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final

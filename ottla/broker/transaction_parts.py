@@ -4,8 +4,6 @@ A leader asks a coordinator whether a partition is part of a transaction, and a 
 leaders to write markers. Either side may be this broker.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

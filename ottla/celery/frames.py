@@ -3,8 +3,6 @@
 A field ``options`` has the result of ``Publisher.relay_options``, encoded if it is bytes.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Any, Final, Literal

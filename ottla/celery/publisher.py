@@ -5,8 +5,6 @@ process. It sends on the process's own sockets, in the thread or greenlet that w
 keeps replies, and sends a worker's events, for which its event loop must not wait.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator, Mapping

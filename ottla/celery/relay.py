@@ -11,8 +11,6 @@ The relay ignores signals, and ends with its parent. If a socket closes without 
 worker has died, and its tasks count as failed attempts; see also ``running``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -3,8 +3,6 @@
 Sockets and locks are created when they are needed, so that gevent's replacements apply.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import socket

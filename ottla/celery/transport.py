@@ -12,8 +12,6 @@ A channel reads all that its relay has sent before each delivery, so that a task
 while earlier tasks ran is not started.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import selectors

@@ -1,7 +1,5 @@
 """Runs the admin requests of a command."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Parses arguments: settings, lists of brokers, times, positions in a log, backslashes."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Sequence

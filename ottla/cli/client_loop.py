@@ -5,8 +5,6 @@ nothing while it may still succeed. The library's errors name keyword arguments,
 by the corresponding options.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -1,7 +1,5 @@
 """Asks the user before a command does something that cannot be undone."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -7,8 +7,6 @@ values come from the environment and the profile (:mod:`ottla.client.profile`). 
 all, root on a server of ``ottla server`` reaches the cluster of that server.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import shlex

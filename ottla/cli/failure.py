@@ -1,7 +1,5 @@
 """The error and the exit statuses of a failed command."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import click

@@ -1,7 +1,5 @@
 """Makes the imports of a command cheaper."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -13,8 +13,6 @@ Every error is reported here, once: a message on standard error and an exit stat
 =====  ======================================================================
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

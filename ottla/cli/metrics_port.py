@@ -1,7 +1,5 @@
 """The option ``--metrics-listen`` of commands that keep running."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

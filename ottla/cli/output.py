@@ -5,8 +5,6 @@ line, without a header. ``--json`` prints a JSON document. Progress, counts and 
 standard error, so that standard output contains only the result.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Keeps a command that asks a question from changing a topic that was created while it waited."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from typing import Final

@@ -4,8 +4,6 @@ Its credentials come from the URL or from variables of their own, because other 
 can see a command's arguments. Those of the cluster are never sent to it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 The list comes from the brokers' own tables, so it matches the installed version.
 """
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from collections.abc import Iterator, Sequence

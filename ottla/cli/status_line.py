@@ -1,7 +1,5 @@
 """A progress line on standard error, shown only at a terminal."""
 
-from __future__ import annotations
-
 import sys
 import time
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Keeps a command from acting on something else than it showed before its question."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 An IPv6 address is written in brackets, ``[::1]:7092``. The default port is 7092.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ is retried, and the current token is still sent. Only an event loop that was pau
 moment; its next call then waits for a token.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import logging

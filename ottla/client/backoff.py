@@ -1,7 +1,5 @@
 """When clients retry: their backoff, which always has jitter, and the limits of one call."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

@@ -4,8 +4,6 @@ The cluster fences a broker soon after it fails. So if calls to a broker keep fa
 broker that has contact with the controller still lists it, the path from this client is broken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 

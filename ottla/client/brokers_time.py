@@ -6,8 +6,6 @@ continued on the monotonic clock. While that differs from the local clock, eithe
 since, so the time is requested again before it is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

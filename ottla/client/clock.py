@@ -1,7 +1,5 @@
 """The clocks that the client measures deadlines with, in milliseconds."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

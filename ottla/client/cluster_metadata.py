@@ -6,8 +6,6 @@ never replaces newer. A client that knows a new leader therefore does not return
 because of a lagging broker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 

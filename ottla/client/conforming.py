@@ -7,8 +7,6 @@ A producer's first key decides what is still open in a contract. That happens on
 was encoded, so that a rejected record decides nothing.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 

@@ -8,8 +8,6 @@ Channels are grpcio's, except where its threads cannot work (:mod:`ottla.client.
 :mod:`~ottla.client.slow_links`, and for requests by key.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

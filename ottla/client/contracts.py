@@ -4,8 +4,6 @@ A topic's metadata has its contract, so a writer usually asks for nothing. It ca
 schema, and for its first key if the contract is still open.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from ottla.client.cluster_metadata import TopicLeaders

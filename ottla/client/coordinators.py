@@ -4,8 +4,6 @@ Any broker can name the coordinator, which is cached until it rejects a request 
 Every coordinator request is safe to retry, so this module need not know what a request means.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from abc import ABC, abstractmethod

@@ -4,8 +4,6 @@ Each wait returns when there may be news, and at the latest after :data:`WAIT_MA
 also ends it: the caller's next requests find out more, and report what is wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Collection, Coroutine, Mapping

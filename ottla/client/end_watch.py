@@ -10,8 +10,6 @@ A letter that is already resolved is skipped: it runs again, or its discarder ha
 Once all cursors are at their ends, the thread waits at the brokers (``end_wait``).
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading

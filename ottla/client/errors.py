@@ -25,8 +25,6 @@ cross the wire:
         * :exc:`NoResponseError` -- a call has timed out without the broker's response
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Self

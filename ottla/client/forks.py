@@ -17,8 +17,6 @@ on the handlers. Therefore they stay if the application has chosen, or if it use
 Ottla's clients all disconnect anyway.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 import os

@@ -1,7 +1,5 @@
 """Commits, fetches and deletes the offsets of one group."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence

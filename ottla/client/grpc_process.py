@@ -1,7 +1,5 @@
 """The settings, threads and descriptors that gRPC has in this process. It needs ``/proc``."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

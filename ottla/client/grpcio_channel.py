@@ -11,8 +11,6 @@ gRPC's own interceptors change what a streaming call can do, and its call creden
 on the loopback interface.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, Self

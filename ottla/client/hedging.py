@@ -4,8 +4,6 @@ A broker that hangs must leave time for the others. But if each attempt had only
 time, all would fail when all brokers are slow, or when there are many.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ then apply gevent's patches. uWSGI forks without Python's hooks, so clients call
 before they use a connection or a thread.
 """
 
-from __future__ import annotations
-
 import _thread
 import gc
 import os

@@ -8,8 +8,6 @@ recreated, or the address of a dead broker is in use again. It counts as permane
 has never led to the right cluster, although that still responds; or if all addresses are foreign.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 See :mod:`ottla.common.erasing.origins`. Here an origin is the value of its header.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

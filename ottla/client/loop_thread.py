@@ -7,8 +7,6 @@ Where grpcio cannot work, the loop is a :class:`~ottla.client.sockets.caller_loo
 thread may then be a greenlet, or be missing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine

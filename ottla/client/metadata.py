@@ -19,8 +19,6 @@ If no address leads to the cluster, and a bootstrap address leads to another, th
 in that one (:mod:`ottla.client.identity`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping

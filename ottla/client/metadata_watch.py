@@ -6,8 +6,6 @@ change is missed. A silent broker may simply have nothing to report; the connect
 whether it is alive (see :mod:`ottla.client.connections`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sequence

@@ -9,8 +9,6 @@ Records without a key stick to one partition until its batch is full, then move 
 large ones quickly.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

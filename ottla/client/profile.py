@@ -17,8 +17,6 @@ Environment variables override the file, and arguments override both. If another
 the profile's password is not used: see :func:`completed`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

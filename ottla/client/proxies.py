@@ -9,8 +9,6 @@ An entry is a domain (including its subdomains, with or without a leading dot), 
 network such as ``10.0.0.0/8``, each with an optional port; or ``*`` for everything.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 from collections.abc import Mapping

@@ -16,8 +16,6 @@ sent as a value would be checked less strictly.
 
 # ruff: noqa: PLC0105 -- users see the names of the type variables
 
-from __future__ import annotations
-
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any, NamedTuple
 

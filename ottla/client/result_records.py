@@ -7,8 +7,6 @@ jobs depend on the job, it also leaves a :class:`JobEnd` for a worker.
 Each record that has content of a job states that job's origin, and is erased with it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from enum import IntEnum

@@ -4,8 +4,6 @@ Retention must cover the longest lifetime that was ever written, and any chord t
 So workers read the log from its start, and delete it up to the first record that is needed.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ can share a topic, and a read changes nothing. The topic is not compacted, becau
 progress reports are histories.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

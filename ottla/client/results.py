@@ -8,8 +8,6 @@ In an outage, a write retries for ``delivery_timeout_ms``, and a read for ``max_
 A full disk accepts results in a part of its reserve. A worker then waits in :func:`until_stored`.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import time

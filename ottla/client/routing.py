@@ -4,8 +4,6 @@ The caller of :func:`ask_leaders` names the leaders, because some callers must a
 metadata image. It also decides whether to retry, with :class:`~ottla.client.backoff.Retries`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

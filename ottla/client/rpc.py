@@ -5,8 +5,6 @@ carry an ``ottla.v1.Error``, whose code selects the class. Otherwise gRPC genera
 server, a broken connection, a timeout), and the table below maps it to an error.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

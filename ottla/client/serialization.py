@@ -6,8 +6,6 @@ consumer's ``key_type`` and ``value_type`` reverse that, and validate each recor
 A value that would not arrive identical is left to :mod:`ottla.common.schemas.codec.second_attempt`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -7,8 +7,6 @@ Python describes keyword arguments to an editor; a test keeps the two consistent
 Sizes are bytes and times milliseconds, as in the names.
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 import re

@@ -10,8 +10,6 @@ Those connections also report the time that they spend on slow transfers, which 
 against a :class:`Timer`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Callable

@@ -4,8 +4,6 @@ A record carries the context of the span that sent it in a header, ``traceparent
 span in which a consumer processes the record is a child of that span, and links to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

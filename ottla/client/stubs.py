@@ -3,8 +3,6 @@
 Methods are made from their descriptors at first use, because the generated stubs import grpcio.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, cast
 

@@ -5,8 +5,6 @@ abandons it, and then keeps the reason. A helper that crashes ends the stream wi
 exception, so that a bug does not look like a broken connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any

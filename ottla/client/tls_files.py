@@ -4,8 +4,6 @@ Files are replaced one at a time, and perhaps not atomically. While they cannot 
 previous credentials stay in use. Open connections are left alone.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

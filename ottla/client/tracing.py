@@ -1,7 +1,5 @@
 """Gives a client its spans if the process traces, and imports nothing for them otherwise."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.common.tracing.switch import find_tracer

@@ -18,8 +18,6 @@ correction. The jump is followed, but deletions go by the earlier time for a whi
 Nothing here is stored: a broker that starts has no confirmation, and deletes nothing until it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 

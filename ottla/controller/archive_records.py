@@ -1,7 +1,5 @@
 """The metadata records of the archive, and their conversion to :mod:`ottla.model.archive`."""
 
-from __future__ import annotations
-
 from msgspec.structs import asdict
 
 from ottla.model.archive import Archive, ArchivedEpoch, ArchiveEntry, ClusterArchive

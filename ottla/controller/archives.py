@@ -8,8 +8,6 @@ The start moves independently of the manifest, so that records can be deleted wh
 unavailable. It never falls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

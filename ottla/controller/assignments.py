@@ -4,8 +4,6 @@ All partitions need the same number of replicas, on distinct registered brokers,
 which can lead. A draining broker gets no new replicas, even if it is specified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 

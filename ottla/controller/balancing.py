@@ -19,8 +19,6 @@ Each measure first tries the transfers that keep a partition's replicas close to
 (:mod:`ottla.controller.rings`), and then those that reach further.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial

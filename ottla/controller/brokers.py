@@ -15,8 +15,6 @@ Hard and soft state: registration and fencing are in the metadata log. When a br
 is not; the shell of the controller keeps that, and asks for fencing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.controller import records

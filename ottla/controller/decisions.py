@@ -6,8 +6,6 @@ broker that leads 100,000 partitions, is split between steps. The record that co
 last step: if the controller fails partway, the caller retries, and the rest is done.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -16,8 +16,6 @@ It returns when it has been healthy for its probation, which doubles with each r
 rack is demoted or, without racks, a minority of the brokers.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from functools import partial

@@ -6,8 +6,6 @@ lowers that offset to the new leader's end, and an unclean one resets it, becaus
 assigned to other records. For the same reason, a deletion counts only in its own leader epoch.
 """
 
-from __future__ import annotations
-
 from ottla.controller import records
 from ottla.controller.decisions import Decision, Step, decided
 from ottla.controller.in_sync_sets import check_partition_count

@@ -9,8 +9,6 @@ A demotion outlasts fencing and restarts. An operator's is ended only by an oper
 :mod:`ottla.controller.degradation` begins and ends the others.
 """
 
-from __future__ import annotations
-
 from ottla.controller import records
 from ottla.controller.brokers import known_broker
 from ottla.controller.decisions import Decision, decided

@@ -1,7 +1,5 @@
 """Measurements of brokers' disks and replicas, and the rule for free space when replicas move."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -65,8 +65,6 @@ leader epoch, by which replicas and clients distinguish leaders. So does removin
 the leader forgets its progress before it can return empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 

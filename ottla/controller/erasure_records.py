@@ -1,7 +1,5 @@
 """Converts erasures, and the copies that apply them, to and from records of the metadata log."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 
 from ottla.controller.records import topic_id_in

@@ -4,8 +4,6 @@ The broker that receives a request checks it, asks the leaders for their end off
 the keys by digests. So the controller never sees a key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

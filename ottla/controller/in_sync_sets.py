@@ -16,8 +16,6 @@ current set is allowed: it raises the partition epoch, which voids any earlier p
 still in flight.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 The indexes are derived from the image, and follow its changes. They are not stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct

@@ -10,8 +10,6 @@ A drain is the reverse: it removes the replicas of internal topics that no other
 if nothing else keeps the broker in the cluster (:mod:`ottla.controller.rebalancing`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 

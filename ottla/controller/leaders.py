@@ -11,8 +11,6 @@ of the reported logs is chosen. Or the operator names the leader, even if there 
 between two replicas that differ in committed records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.controller import records

@@ -48,8 +48,6 @@ brokers repeat them for a new controller. A report expires when the partition's 
 broker's epoch changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import islice
 from typing import Final, NamedTuple

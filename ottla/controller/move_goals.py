@@ -9,8 +9,6 @@ A goal also ends with its subject: when the topic is deleted, the broker is unre
 broker starts or stops draining (:mod:`ottla.controller.state`).
 """
 
-from __future__ import annotations
-
 from ottla.controller import records
 from ottla.controller.configs import alter_topic_configs
 from ottla.controller.decisions import Decision, Step, decided

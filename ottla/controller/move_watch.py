@@ -4,8 +4,6 @@ A move makes progress if its new replicas get closer to the end of the leader's 
 would not do as a measure: under a throttle below the write rate they grow for ever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

@@ -16,8 +16,6 @@ if that plan has nothing for it. One step is::
   nothing moves, and pauses while a partition lacks a replica or another goal is pending.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice

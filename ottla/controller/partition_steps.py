@@ -3,8 +3,6 @@
 A decision can then be split between any two of them, and each entry holds as many as fit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from ottla.controller import records

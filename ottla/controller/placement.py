@@ -28,8 +28,6 @@ A broker is skipped if it does not serve, or if the partition already uses its r
 otherwise the same broker would lead every single-partition topic.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from math import gcd

@@ -4,8 +4,6 @@ The log stores one number, the first unused id. A restarting broker discards the
 there are 2^63 ids.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.controller import records

@@ -4,8 +4,6 @@ Brokers may have defaults of their own, so a change is judged with those of each
 the controller's own configuration; it stands for that of all brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from ottla.common.config.protection import check_keeps_records, is_protected, protection_error

@@ -15,8 +15,6 @@ being added then leave at once, unless no other replica is in sync, in which cas
 rejected.
 """
 
-from __future__ import annotations
-
 from ottla.controller import records
 from ottla.controller.decisions import Decision, Step, decided
 from ottla.controller.elections import available_brokers, settled

@@ -30,8 +30,6 @@ first. A partition that is being reassigned, or that an earlier goal moves, is c
 and left alone.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial

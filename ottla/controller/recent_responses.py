@@ -9,8 +9,6 @@ does not depend on it: a batch that has been evicted is still never applied twic
 version that it was decided on is gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -10,8 +10,6 @@ state can differ from the others'. A record from a newer version stops it too, w
 says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 from enum import Enum

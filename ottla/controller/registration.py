@@ -28,8 +28,6 @@ A broker is also rejected if its version is too old to read what the metadata lo
 if its server was removed (:mod:`ottla.controller.server_plans`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ set. So each topic is placed anew (:mod:`ottla.controller.placement`), with the 
 the other topics best. Its partitions then take those of the *slots* that need the fewest copies.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache

@@ -5,8 +5,6 @@ existing one if its ``restore.replaces`` begins with that topic's id, and that t
 too, and so accepts no records. The id makes a repeated or late request harmless.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.common.config.protection import check_deletion_enabled, check_unprotected

@@ -8,8 +8,6 @@ These are plain values. The gRPC and Kafka servers translate to and from them, a
 input; the errors documented here are raised by the controller.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -14,8 +14,6 @@ the order therefore changes along the ring, so that machines meet new neighbours
 few brokers for that, there are several rings.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The schema registry's records in the metadata log: how they are made, and replayed."""
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect_left, insort
 from collections.abc import Iterator

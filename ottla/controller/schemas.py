@@ -9,8 +9,6 @@ A rejection is a result, not an exception. So it is given only after a barrier, 
 that changes nothing, and never comes from the state of a deposed controller.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final

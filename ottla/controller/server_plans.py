@@ -8,8 +8,6 @@ restart for as long as they are registered, because they may have the only repli
 A broker that is unregistered without a plan may register again.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.controller import records

@@ -19,8 +19,6 @@ Times are milliseconds of a monotonic clock, which the caller reads. A controlle
 the times of heartbeats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import Struct

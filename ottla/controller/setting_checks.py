@@ -4,8 +4,6 @@ Stored settings may already conflict, which does not prevent other changes. ``co
 controller's own configuration; it stands for that of all brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from ottla.common.config.brokers.archive_settings import ARCHIVE_LOCATION

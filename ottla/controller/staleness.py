@@ -13,8 +13,6 @@ while it merely lags, while no broker has a controller, or after the other broke
 Time is counted in rounds of asking, so a pause of this broker is not the silence of others.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 from enum import Enum

@@ -12,8 +12,6 @@ the node before anything changes. A record or level of a newer version also stop
 :exc:`~ottla.model.errors.UnsupportedVersionError`, because an operator can fix that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 

@@ -34,8 +34,6 @@ Threads: ``apply``, ``snapshot`` and ``restore`` run on the engine's thread. ``s
 one assignment.
 """
 
-from __future__ import annotations
-
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.records import (
     NO_BASE_VERSION,

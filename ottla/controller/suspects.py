@@ -14,8 +14,6 @@ loops are excused too. Their probes then wait for several threads, and say nothi
 A cluster may have hundreds of brokers, so nothing here goes through all symptoms for each of them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from heapq import nlargest

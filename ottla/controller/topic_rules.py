@@ -8,8 +8,6 @@ assumes, and an eligible replica may lack a committed record. So all brokers mus
 the same value; better still, use the cluster-wide default, which cannot differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

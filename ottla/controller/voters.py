@@ -7,8 +7,6 @@ its own rules when the entry is proposed (:mod:`ottla.controller.raft.voter_chan
 A broker becomes a voter with the data directory that it has registered and is linked with.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Protocol
 

@@ -4,8 +4,6 @@ A disk that stalls for half a second every few seconds is healthy in most report
 every fifth write. So the judge also looks at the share of time that such delays take.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import groupby
 from typing import Final, NamedTuple

@@ -9,8 +9,6 @@ machine holds is never ahead of its log for longer than one call. Waiting client
 error.
 """
 
-from __future__ import annotations
-
 from typing import NewType
 
 from msgspec import Struct, field

@@ -18,8 +18,6 @@ its records. So here they stay while they still *mark a place* in one of their t
 begins with the groups that have run at most once, as those of made-up group ids have.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

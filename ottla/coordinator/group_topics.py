@@ -5,8 +5,6 @@ that fails on its first record and exits leaves neither. So when the last member
 without a commit are stored, until the group has new subscriptions or is removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ those in which a share group has state. A group returns the same object until th
 comparing them after each of its events costs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -5,8 +5,6 @@ wants to know, the shell asks the leaders, and the next sweep uses the answers. 
 moves on, so an old answer at worst keeps an offset for longer.
 """
 
-from __future__ import annotations
-
 from ottla.model.ids import TopicId
 
 

@@ -10,8 +10,6 @@ for one batch, and was interrupted. The classic record is then complete, and the
 So the classic group is kept if it has members.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

@@ -8,8 +8,6 @@ A loss ends with its committed offset, with a reset, or a day after it last grew
 moved on. :mod:`ottla.cluster.coordination.coordinator.loss_watch` finds the gaps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ ids, which leaves the rest of the budget to the applications that already run. A
 loaded whole, even beyond the budget.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Final, Protocol
 

@@ -9,8 +9,6 @@ group has also read there, and a promotion is blocked. Deleting the group's offs
 undoes the move.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 

@@ -20,8 +20,6 @@ no group changes, a successor comes to the same result. The same record says whe
 appeared. A successor compares that with each classic group's last rebalance.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise

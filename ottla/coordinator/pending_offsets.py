@@ -15,8 +15,6 @@ So the log's order alone determines the current offset, and a record of the curr
 rewritten at any time.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 :mod:`ottla.common.wire.group_records` has the formats.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from struct import Struct

@@ -1,7 +1,5 @@
 """Validates a request's own fields, independently of its group."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from ottla.common.config.brokers.group_settings import GroupSettings

@@ -19,8 +19,6 @@ Times are milliseconds, end offsets are exclusive. ``None`` for a group instance
 dynamic (KIP-345 has the static ones).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from enum import Enum
 from typing import Final, NamedTuple, Protocol

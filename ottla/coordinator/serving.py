@@ -29,8 +29,6 @@ A share group can be deleted like any other. It rejects ``JoinGroup`` with 23; i
 no committed offsets for the other requests here, or rejects them with 69.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -26,8 +26,6 @@ The log is kept short by rewriting :meth:`GroupShard.live_records`, the complete
 nothing here may depend on the order of records with different keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 

@@ -12,8 +12,6 @@ of keeping:
   It is overwritten only after :data:`FUTURE_TIMESTAMPS_KEPT_MS`, because it may be the correct one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final

@@ -5,8 +5,6 @@ sessions to expire. They speak both protocols, and switch to the classic one for
 if the group cannot have members of both.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -7,8 +7,6 @@ reinserts it for the new time when it comes due; the entry of a cancelled deadli
 at that entry.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Hashable
 from itertools import count

@@ -4,8 +4,6 @@ All shards of a broker share one history, because they see the same images. They
 different times, or skip it, so reporting a change again or late has no effect.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

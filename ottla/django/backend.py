@@ -4,8 +4,6 @@ Django creates a backend per thread or request, so backends with equal options s
 for the life of the process. It connects at first use, and runs in the threads that wait for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence

@@ -10,8 +10,6 @@ Connections belong to threads. ``aenqueue`` calls ``enqueue`` in the thread of t
 
 # ruff: noqa: ANN401 -- Django has no types
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

@@ -12,8 +12,6 @@ Signals report the status of an attempt. The stored status is that of the task, 
 after a failure that is retried. An attempt waits for unavailable results, outside its time limit.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable

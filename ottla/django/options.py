@@ -1,7 +1,5 @@
 """Divides a backend's ``OPTIONS`` between its producer and its workers."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import fields

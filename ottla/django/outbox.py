@@ -11,8 +11,6 @@ copies. A worker that starts the only copy deletes the row, so that no second on
 
 # ruff: noqa: ANN401 -- Django has no types
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterable

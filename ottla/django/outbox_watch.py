@@ -1,7 +1,5 @@
 """A worker's thread that sends the tasks which other processes have left in the ``outbox``."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Iterator

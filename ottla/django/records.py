@@ -6,8 +6,6 @@
 Records outlive releases, so only optional fields may be added, and unknown ones are ignored.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from typing import Any

@@ -4,8 +4,6 @@ A job can end where no attempt stores that. A client that cancels it marks the s
 readers turn the mark into a failure. Workers fail the tasks of dead letters (``client/end_watch``).
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Creates an application's recorders from its environment."""
 
-from __future__ import annotations
-
 from eventsourcing.persistence import InfrastructureFactory, ProgrammingError
 from eventsourcing.utils import Environment, EnvType, resolve_topic, strtobool
 

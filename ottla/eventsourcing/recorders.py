@@ -5,8 +5,6 @@ on the condition that those keys are unchanged. That takes the place of a unique
 selection reads a key's history from the end, so events before a snapshot cost nothing.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence

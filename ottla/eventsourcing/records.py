@@ -13,8 +13,6 @@ A tracking position has the key ``$tracking/APPLICATION``, and a decimal notific
 value. An aggregate's id that begins with ``$`` gets a second one.
 """
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

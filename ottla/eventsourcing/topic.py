@@ -3,8 +3,6 @@
 All calls use :mod:`ottla.client.sockets`, so threads, greenlets and forks can share an application.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Awaitable, Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """When a write is acknowledged. Python, the command line and gRPC share the default."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ A decision, a filter that names a principal or a resource, and a change all read
 that they concern. The indexes are part of the cluster image, so no request waits for them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet

@@ -3,8 +3,6 @@
 The numbers are those of Kafka's protocol; Ottla's metadata log has the same.
 """
 
-from __future__ import annotations
-
 from enum import Enum, IntEnum
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """A group's lag in seconds: the age of its oldest unread record."""
 
-from __future__ import annotations
-
 
 def age_seconds(written_ms: int | None, *, now_ms: float) -> int:
     """Return how old a record is; 0 if there is none, or if its time lies ahead or is unknown."""

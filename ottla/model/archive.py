@@ -9,8 +9,6 @@ The metadata does not grow with the data: it names one manifest per partition
 (:mod:`ottla.storage.chunks.manifest`).
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Checks and repairs of a partition's archive; see ``proto/ottla/v1/archives.proto``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -5,8 +5,6 @@ each end of a tunnel. So clients and brokers name the cluster in a header of eac
 another cluster rejects the call before it reads the request, and names its own in the same way.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

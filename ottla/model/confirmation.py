@@ -1,7 +1,5 @@
 """What a broker's peers have confirmed of its clock and settings, as it reports that."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

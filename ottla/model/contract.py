@@ -5,8 +5,6 @@ uses the same hash and the same schema id. Both are *open* until the topic has k
 stores them as settings (:mod:`ottla.cluster.serving.contracts`), and they no longer change.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """How a cluster's data is protected from clients. It is stored, so that no start drops it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

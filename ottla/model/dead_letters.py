@@ -1,7 +1,5 @@
 """The headers by which a dead letter identifies its record (KIP-1191). All values are text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What a broker has measured of itself and of its links, between two of its heartbeats."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

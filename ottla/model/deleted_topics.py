@@ -5,8 +5,6 @@ copy. A recorded deletion does, since no topic id is used twice. A broker that m
 finds it here, also if it catches up from a snapshot.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Why a broker is demoted; see :mod:`ottla.controller.demotions`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum

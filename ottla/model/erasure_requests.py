@@ -1,7 +1,5 @@
 """What clients send to start an erasure (:mod:`ottla.model.erasures`), and what they get back."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ An erasure is a predicate in the metadata. Everything that stores records applie
 metadata when it is done, because an old replica may return, or a backup may be restored.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final

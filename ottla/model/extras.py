@@ -1,7 +1,5 @@
 """The advice for a missing optional dependency."""
 
-from __future__ import annotations
-
 
 def how_to_install(extra: str) -> str:
     """Return the remedy for an error. It names a path, because Ottla is in no package index."""

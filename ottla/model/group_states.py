@@ -1,7 +1,5 @@
 """The states of groups that both brokers and clients judge, by Kafka's names."""
 
-from __future__ import annotations
-
 from typing import Final
 
 REBALANCING: Final = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")

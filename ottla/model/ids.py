@@ -8,8 +8,6 @@ the offset the next record will take, and a record is committed when its offset
 is **below** the high watermark.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple, NewType
 from uuid import UUID
 

@@ -8,8 +8,6 @@ It is the whole cluster as the metadata log has it, the same on every broker tha
 log up to ``metadata_offset``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

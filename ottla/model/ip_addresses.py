@@ -1,7 +1,5 @@
 """Compares IP addresses by value: one address has many spellings."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 

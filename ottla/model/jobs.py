@@ -1,7 +1,5 @@
 """What operators see of a queue's jobs, and what they can do with them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import IntEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Indents JSON for people without parsing it, which would change numbers and drop names."""
 
-from __future__ import annotations
-
 import math
 import re
 from typing import Final

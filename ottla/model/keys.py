@@ -4,8 +4,6 @@ The state of a key is the offset of its last record, or :data:`ABSENT`. Offsets 
 in one *incarnation* of a topic, because a topic that is recreated or restored uses them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from hashlib import blake2b

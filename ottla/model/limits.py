@@ -3,8 +3,6 @@
 Any other limit is a constant of the module that enforces it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 KIB: Final = 1024

@@ -1,7 +1,5 @@
 """The load on a broker, and the one rule by which it is saturated."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ The values are ordered by trust: of two replicas with the same end offset, the o
 value is more likely to have all acknowledged records.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

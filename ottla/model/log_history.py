@@ -10,8 +10,6 @@ are equal up to where it ends in the shorter of them (KIP-101, KIP-279)::
     log      [0 epoch 1 ..........][70 epoch 3 ..         equal below 50
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

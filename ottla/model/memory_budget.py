@@ -6,8 +6,6 @@ is for the interpreter, metadata, partitions and replication, and for the one re
 batch that may exceed their share.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """What a mirror reports to the leaders of its copies, and what they tell operators."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -3,8 +3,6 @@
 Deleted records cannot be counted, but their offsets can. So each count is an upper bound.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

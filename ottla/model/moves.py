@@ -1,7 +1,5 @@
 """Replica moves: the goals that the controller works towards, and their progress."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final

@@ -3,8 +3,6 @@
 Values keep the order in which they were added, which makes a seed of the simulation repeatable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

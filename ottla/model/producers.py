@@ -1,7 +1,5 @@
 """What brokers remember of idempotent producers: as they report it, and as they hand it over."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ the same id without asking. The number fills the 46 bits of epoch and base seque
 gets only some of a publisher's requests, so leaders accept gaps for these ids.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The settings that make a share group a queue, for the clients and brokers that create one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

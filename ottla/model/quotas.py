@@ -1,7 +1,5 @@
 """The kinds of client quota, by Kafka's names, and the entities that can have them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.image import QuotaEntity

@@ -9,8 +9,6 @@ Nothing here parses a schema. Types and compatibility levels are the names of th
 :mod:`ottla.common.schemas.model`.
 """
 
-from __future__ import annotations
-
 import zlib
 from bisect import bisect_left
 from collections.abc import Container

@@ -4,8 +4,6 @@ Public values are dataclasses. Values internal to a broker are ``msgspec.Struct`
 precompiled, whereas dataclasses generate and compile theirs at every start.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from typing import TYPE_CHECKING
 

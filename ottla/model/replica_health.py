@@ -1,7 +1,5 @@
 """The one definition of an under-replicated partition, for metrics, commands and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The rule for a record's age, which is the same on a broker's disk and in the archive."""
 
-from __future__ import annotations
-
 from typing import Final
 
 PLAUSIBLE_LEAD_MS: Final = 3_600_000

@@ -4,8 +4,6 @@ Servers are numbered from 1, and a number is never used again. The brokers of se
 300, 301 and so on, so a server's number identifies all brokers that it can ever have.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

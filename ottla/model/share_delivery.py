@@ -1,7 +1,5 @@
 """What the members of a share group and a partition's leader tell each other about records."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

@@ -12,8 +12,6 @@ The state also has the :mod:`history <ottla.model.log_history>` of the log that 
 to. A read brings the history of the reader's log, and discards the progress from where they differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import IntEnum
 from typing import NamedTuple

@@ -10,8 +10,6 @@ with an earlier copy. Items are in the order of their insertion, except that a k
 and added again may keep its earlier place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from typing import Any, Final, overload
 

@@ -4,8 +4,6 @@ A valid location has no secrets, so it may appear in messages and settings. Keys
 environment. An invalid one is shown only through :func:`without_secrets`.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -8,8 +8,6 @@ of one partition. Its instances compare the two before they process a partition.
 positions. Keys are ``KIND:PARTITION:NAME``, and values are JSON.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple

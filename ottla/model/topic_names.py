@@ -3,8 +3,6 @@
 A topic's name is the name of a directory, and of a metric in which ``.`` turns into ``_``.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

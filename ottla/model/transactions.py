@@ -1,7 +1,5 @@
 """The identity of a transactional producer, and the states of a transactional id."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ A group, a transactional id or a user may legally have a star or a space in its 
 reported all the same, because a mistake is far more likely; ``--force`` stores it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

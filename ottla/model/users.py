@@ -1,7 +1,5 @@
 """The stored credentials of users with passwords; never the password itself."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parts of messages, worded the same way by brokers, commands and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final

@@ -10,8 +10,6 @@ A read needs the same replicas as a commit: all that may be elected, and ``min.i
 Each of them still followed this leader after the read had arrived, so none of them had led by then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.model.errors import InvalidRequestError

@@ -75,8 +75,6 @@ Rules for the driver
    :class:`LogDurable`.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final, Protocol, assert_never
 

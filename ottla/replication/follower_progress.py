@@ -16,8 +16,6 @@ Comparing only those two, which works if a follower fetches again only when it h
 evict a follower that is a few milliseconds behind.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.ids import BrokerEpoch, Offset

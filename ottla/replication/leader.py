@@ -74,8 +74,6 @@ Rules for the driver
    :class:`RoundAcknowledged`. Before that step, the round's append and its sync need only be noted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from math import inf

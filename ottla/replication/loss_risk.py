@@ -10,8 +10,6 @@ acknowledged with ``acks=all``. The follower discards that, unless the leader ma
   Otherwise only a disk that lost synced data can have, so the copy is a precaution.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from ottla.model.ids import NO_UNCLEAN_EPOCH, LeaderEpoch

@@ -23,8 +23,6 @@ tombstone or a marker only in a later pass than the records that it applies to, 
 none of those records.
 """
 
-from __future__ import annotations
-
 from ottla.model.ids import Offset
 
 

@@ -21,8 +21,6 @@ only the entries written. And our active segment's indexes may lag behind its lo
 rebuilds them.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from struct import Struct

@@ -1,7 +1,5 @@
 """Errors for callers and the operator when a log could not be written or read."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

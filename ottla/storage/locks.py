@@ -5,8 +5,6 @@ split shortens a segment, and a removal closes its files. Both are rare, and wai
 progress. Reads on the event loop do not take this lock.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Setting names, text values, defaults and sources are all resolved before they reach this module.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.common.record.batch import TimestampType

@@ -9,8 +9,6 @@ A truncated file is detected by its line count and its final newline. Errors are
 :exc:`ValueError`; the caller adds the path and the remedy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 

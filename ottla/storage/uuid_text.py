@@ -1,7 +1,5 @@
 """UUIDs as Kafka writes them into files: 22 characters of URL-safe base64, without padding."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 from typing import Final

@@ -4,8 +4,6 @@ Quix Streams' defaults suit development: one replica per topic, results that may
 state in the current directory. These defaults suit production data.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import ExitStack

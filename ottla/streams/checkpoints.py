@@ -6,8 +6,6 @@ each commit, and reads it before the instance takes partitions.
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 import logging
 import shutil
 from collections.abc import Mapping, Sequence

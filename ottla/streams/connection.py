@@ -2,8 +2,6 @@
 
 # ruff: noqa: SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ An application may have only a Kafka address, so it asks with ``DescribeConfigs`
 before a topic's first record.
 """
 
-from __future__ import annotations
-
 import syslog
 import time
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ RocksDB may still have any value that was ever deleted, so every store is then c
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

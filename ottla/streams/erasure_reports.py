@@ -7,8 +7,6 @@ was written to the internal topics since the request, and has the erasure repeat
 
 # ruff: noqa: ANN401 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 import logging
 import math
 import socket

@@ -1,7 +1,5 @@
 """Quix Streams' ``StreamingDataFrame``, with windows and joins that wait for all partitions."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial, wraps

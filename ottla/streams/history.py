@@ -5,8 +5,6 @@ open, may belong to a replay. The time of its input partition then follows that 
 timestamps, until it has had no overdue record for :data:`HISTORY_PAUSE_MS`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

@@ -6,8 +6,6 @@ later. The rest of each topic is read, with aborted and open transactions.
 
 # ruff: noqa: SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence

@@ -6,8 +6,6 @@ instance knows all erasures of its input topics. They cost nothing once it has r
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property, partial

@@ -5,8 +5,6 @@ A killed instance gets its folder back at restart: it resumes with the state on 
 transactional id ends the interrupted transaction, so that nobody waits for a timeout.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -4,8 +4,6 @@ A key is a list of parts, each with a text and perhaps a name. So ``{"id":7}``, 
 are the same key.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Mapping, Sequence

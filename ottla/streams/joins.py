@@ -8,8 +8,6 @@ whatever the partition counts. It keeps the versions of each row, and gives an e
 its time.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from functools import partial

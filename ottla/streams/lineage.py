@@ -8,8 +8,6 @@ The brokers erase a record with any of its origins, and leave no tombstone in a 
 origins of an entry only ever narrow: if they select one version of it, they select all older ones.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ compaction; a quiet store has neither. The state of a partition that has moved t
 gets no deletions at all.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import shutil

@@ -5,8 +5,6 @@ row gets no further record that could trigger its removal. So a :class:`Sweep` w
 store, a slice at a time, and removes what has been out of date for long enough.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The producer of ``Application.get_producer``, which raises for records that have failed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message

@@ -14,8 +14,6 @@ Facts that were true when a round began, such as that a table's snapshot was com
 when it ends. By then, the records that they speak of are processed.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -6,8 +6,6 @@ Brokers delete whole segments. The last one of a quiet partition ends in a trans
 which nobody commits, so it gets a *filler*: a record that the application skips, and commits.
 """
 
-from __future__ import annotations
-
 import ctypes
 import logging
 import threading

@@ -12,8 +12,6 @@ Only this process knows what was sent. If it is killed between a delivery and it
 successor sends those records again, with the same :attr:`Record.id`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import time

@@ -8,8 +8,6 @@ Values are the same as those of a JSON topic, so they can be kept in state and r
 timestamps and decimals are strings, and bytes are base64.
 """
 
-from __future__ import annotations
-
 import syslog
 from collections.abc import Coroutine, Mapping
 from contextlib import suppress

@@ -6,8 +6,6 @@ a value deletes it. A bulk request is a protocol of lines, so only mappings are 
 here as one line. It uses the official clients, from the extra ``opensearch`` or ``elasticsearch``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The topics, metrics and warnings for records that a window or a join leaves out."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

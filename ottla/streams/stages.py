@@ -5,8 +5,6 @@ A stage's *watermark* is the timestamp before which it expects no more records. 
 Between two records, a stage passes on what is due, in the open transaction.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import time

@@ -2,8 +2,6 @@
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ Numbers are taken for counts and sums, except where a window picks the value of 
 
 # ruff: noqa: ANN401 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from typing import Any, Final
 

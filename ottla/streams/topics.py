@@ -1,7 +1,5 @@
 """The topics that an application creates: those it names, and those that Quix Streams adds."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -1,7 +1,5 @@
 """Which stages of an application feed which, and the loop that gives them their turns."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence

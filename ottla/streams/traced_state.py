@@ -9,8 +9,6 @@ writes its *remainder* first, under another key: the aggregate without its quote
 
 # ruff: noqa: ANN401, SLF001 -- Quix Streams has no public hooks for this
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from functools import partial

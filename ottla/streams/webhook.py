@@ -1,7 +1,5 @@
 """Sends each record to a web address: alerts to a chat, an on-call service, a program of yours."""
 
-from __future__ import annotations
-
 import json
 import logging
 import time

@@ -8,8 +8,6 @@ A record is late only if its key has had a window closed that it belongs to or p
 old record is counted, and holds the watermark back in case more follow: see ``history.py``.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

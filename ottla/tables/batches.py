@@ -5,8 +5,6 @@ Arrow copies the keys and values. The result equals
 :func:`~ottla.common.record.records.iterate_records`.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Any, Final

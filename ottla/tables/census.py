@@ -4,8 +4,6 @@ A type can widen with each record, but a share can rise and fall. So it is never
 sample. Counting costs another pass, and happens only when such a decision comes up.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple

@@ -8,8 +8,6 @@ offset agree on everything before it (KIP-320). So each new leader must have the
 end of the read, and the next read compares the epoch at its start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Mapping

@@ -9,8 +9,6 @@ Only equality can go by the text. A number that is merely guessed may be a versi
 may differ. Wherever two such texts meet, the result is in doubt, and the query fails.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

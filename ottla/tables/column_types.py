@@ -4,8 +4,6 @@ Types only ever widen: null to anything, integers to floats or decimals, a struc
 and anything to JSON text, which holds every value.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Callable, Collection

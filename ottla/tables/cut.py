@@ -16,8 +16,6 @@ of a commit that is decided:
 Unlike the cut of a backup, this holds up no producer, and needs only the right to read the topics.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ timestamp also narrow the offsets that are fetched. An upper bound cannot, becau
 timestamps in any order.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator

@@ -7,8 +7,6 @@ Values are grouped by format, and each group is decoded at once. If that fails, 
 until the parts are small, and only those that still fail are decoded value by value.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress

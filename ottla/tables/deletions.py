@@ -5,8 +5,6 @@ From then on, a read fails at a batch with a removal mark, and where whole batch
 brokers do not send the empty batches that would show whether those had tombstones.
 """
 
-from __future__ import annotations
-
 from ottla.common.record.batch import split_batches
 from ottla.common.record.rewriting import has_removal_mark
 from ottla.model.errors import OffsetOutOfRangeError

@@ -1,7 +1,5 @@
 """Reads the empty cells of a CSV file as null, although ``ottla produce`` sends them as text."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pyarrow as pa

@@ -4,8 +4,6 @@ Only DuckDB knows which names are columns, and of which table. So a guess is kep
 DuckDB's error. Each adds a name of the query or gives it a type, so their number is bounded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

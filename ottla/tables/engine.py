@@ -1,7 +1,5 @@
 """Connections to DuckDB: in UTC, and without extensions or access to Python's variables."""
 
-from __future__ import annotations
-
 import os
 import threading
 from functools import cache

@@ -1,7 +1,5 @@
 """The errors of :mod:`ottla.tables` that the client does not have."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.client.errors import DeserializationError

@@ -5,8 +5,6 @@ has few, and they suggest candidate types. The first candidate that converts eve
 type. When it changes, the caller reads the earlier values again, so that they are checked too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal

@@ -4,8 +4,6 @@ A field is followed through the newer versions by its name and aliases, or by it
 its last name, and a field that was added later takes its default.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ module lists only the exceptions, which pass a value on or take it as text. If o
 result loses its spelling or the query fails, but numbers are never sorted as text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import reduce

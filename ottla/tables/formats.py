@@ -4,8 +4,6 @@ A format decodes one value at a time, which defines the result. It may also deco
 a native library, but only where that is known to give the same.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from abc import ABC, abstractmethod

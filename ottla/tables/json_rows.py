@@ -3,8 +3,6 @@
 Times are RFC 3339, in UTC if they have a zone; bytes are base64; decimals are numbers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Readers do not validate, and most schemas allow further fields. So records can s
 columns, and whatever the schema leaves open is learned from them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Records that do not fit in memory go to a temporary file, and DuckDB, which also
 last row of each key there. Fetching them a second time would race with compaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from pathlib import Path

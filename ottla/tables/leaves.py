@@ -1,7 +1,5 @@
 """Visits and replaces the scalars inside structs, lists and maps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Where the values of a query's expressions come from, and which columns a name can mean."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ its column also gets the natural type. A field with a declared or specified type
 names a field; the items of a list or a map have the path of that list or map.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property

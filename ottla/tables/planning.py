@@ -5,8 +5,6 @@ that are read lead to the same plan. And DuckDB may answer without reading a col
 type alone: ``n = 1.5`` is false for integers. Such a column is checked against all records.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Where a read has ended, as text that an application can store anywhere."""
 
-from __future__ import annotations
-
 from typing import Annotated, NamedTuple
 
 import msgspec

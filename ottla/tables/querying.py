@@ -3,8 +3,6 @@
 DuckDB runs in a thread of its own, so that Ctrl-C always finds the caller waiting in Python.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """``read`` and ``scan``: the records of a topic as one Arrow table, or as a stream of batches."""
 
-from __future__ import annotations
-
 import json
 import logging
 import time

@@ -1,7 +1,5 @@
 """The columns of a query's result, as files and other libraries need them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import count
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Opens the topic of a write, and makes sure that its retention keeps the rows."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sized

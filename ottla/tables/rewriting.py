@@ -5,8 +5,6 @@ names of its columns. If a name cannot be followed, it may be any column of a su
 those get their natural types.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from itertools import chain, cycle, repeat, takewhile

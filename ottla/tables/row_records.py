@@ -4,8 +4,6 @@ Each row becomes a JSON object. Of the columns that a read adds, ``_key`` is the
 ``_deleted`` makes a tombstone. The others describe the record that was read, and are left out.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress

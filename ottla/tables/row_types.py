@@ -3,8 +3,6 @@
 Rows get no header if a reader could not mistake any of their values without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Ottla's codecs define the result. pyruhvro and ptars decode a hundred times fast
 types that they are tested with (:mod:`ottla.tables.evolution`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks the statement of a query, and finds the topics and columns that it names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Queries as DuckDB's syntax trees, which are JSON: parsing, editing, and printing as SQL."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import re

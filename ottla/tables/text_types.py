@@ -3,8 +3,6 @@
 A conversion is an SQL expression, so that a query and a column of Arrow get the same values.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from functools import lru_cache

@@ -6,8 +6,6 @@ the read because of one beyond that end. If the partition has lost records since
 the read therefore goes on until it has caught up, or fails if that could divide a transaction.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Writes a table to a topic. All rows are encoded before the first is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import nullcontext, suppress
 from tempfile import SpooledTemporaryFile

@@ -10,8 +10,6 @@ is ``SIGSTOP``. The ports stay the same from one start to the next, so that clie
 the broker again.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import selectors

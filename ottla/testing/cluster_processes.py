@@ -12,8 +12,6 @@ the first one of two. Each is ``ottla broker``, without a supervisor that restar
 does to a broker stays done. All are started at once, because none is ready without a majority.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

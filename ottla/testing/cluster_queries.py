@@ -4,8 +4,6 @@ These are plain requests on a blocking socket, sent directly to the brokers. Pro
 affect them, they need no client, and they work where an event loop is running.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -12,8 +12,6 @@ Data that does not look like the protocol is forwarded unchanged for the rest of
 left to the broker.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from enum import Enum, auto
 from struct import Struct

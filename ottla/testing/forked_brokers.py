@@ -9,8 +9,6 @@ Elsewhere each broker starts as a new program, and watches its standard input, w
 test process exits.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

@@ -12,8 +12,6 @@ open streams, and the client's next attempt is refused. Anything but plaintext H
 is forwarded unchanged.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

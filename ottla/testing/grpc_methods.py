@@ -6,8 +6,6 @@ response. There the proxy removes the mark and sets the error. So responses keep
 their form, and the proxy need not know much about either.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ uses a broker. Nor is an HTTP/2 endpoint, which would take part in flow control;
 frames unchanged unless a fault applies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 

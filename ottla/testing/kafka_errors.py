@@ -15,8 +15,6 @@ A fetch within a session may omit its partitions, because the broker knows them.
 lists all partitions again: see :func:`names_what_it_asks`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 

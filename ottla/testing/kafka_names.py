@@ -5,8 +5,6 @@ of them. Names are accepted in any style (``"NOT_COORDINATOR"``, ``"NotCoordinat
 ``"not_coordinator"``), including those of Kafka before 2.0 and of C clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Final

@@ -17,8 +17,6 @@ While the broker does not listen, neither does the proxy, so that connections ar
 would be without it. The port stays reserved.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

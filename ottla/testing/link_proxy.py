@@ -6,8 +6,6 @@ directions. Dropped bytes would leave holes in the stream, so :meth:`LinkProxy.h
 connection that was open during a cut.
 """
 
-from __future__ import annotations
-
 import asyncio
 from types import TracebackType
 from typing import Final, Self

@@ -1,7 +1,5 @@
 """Closes a server of asyncio without losing a connection that has just arrived."""
 
-from __future__ import annotations
-
 import asyncio
 
 

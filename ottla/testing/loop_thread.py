@@ -1,7 +1,5 @@
 """An event loop in a thread, for proxies that serve while a test blocks."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -17,8 +17,6 @@ The extra ``testing`` brings the fixtures, and nothing has to be imported. Of Ot
 nothing else is imported before a test asks for a fixture.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final

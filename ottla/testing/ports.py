@@ -7,8 +7,6 @@ still lets a server listen there if both use ``SO_REUSEADDR``, as servers do. On
 port is only known to have been free.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -13,8 +13,6 @@ The classes are for any test framework; :mod:`ottla.testing.plugin` makes pytest
 They block, and belong to no event loop: the proxies run in a thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack

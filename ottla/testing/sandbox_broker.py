@@ -1,7 +1,5 @@
 """One real broker of a test, with switches for faults; see :mod:`ottla.testing.sandbox`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from uuid import uuid4

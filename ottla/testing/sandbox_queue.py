@@ -1,7 +1,5 @@
 """A queue for tests, which retries at once, and can run a job function until nothing is left."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Any, Final, Unpack

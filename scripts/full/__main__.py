@@ -23,8 +23,6 @@ environment:
   RECORD=1     keeps the scores of the compatibility suites in compat/recorded
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

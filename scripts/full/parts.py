@@ -4,8 +4,6 @@ The release tier has what could lose data, break a promise or stop a newcomer, a
 180 minutes on two cores. Every other long check is nightly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ A part must pass once per version of Ottla, at any commit. So a fix repeats only
 failed, and the gate and the seeds, which must pass at the commit that is checked out.
 """
 
-from __future__ import annotations
-
 import json
 import tomllib
 from dataclasses import asdict, dataclass

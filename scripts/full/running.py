@@ -4,8 +4,6 @@ The part has its own process group, so that all of it can be stopped. It writes 
 pipe, so that a server which it leaves behind cannot block the run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

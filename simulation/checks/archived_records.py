@@ -9,8 +9,6 @@
 ==========================  ======================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec import Struct

@@ -14,8 +14,6 @@ Objects are read straight from the store and decoded here, without the brokers' 
 ========================  ========================================================================
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy

@@ -14,8 +14,6 @@ acknowledgements that producers received and the records that consumers read dur
 =====================  ===========================================================================
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -19,8 +19,6 @@ An operator who puts older files on a broker brings records back. Until the clus
 that an erasure is done, nothing is expected of that erasure.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -20,8 +20,6 @@ Nothing here runs a client: :mod:`tests.support.workload` and the clients of the
 fill a :class:`History`. It ends with a reader that reads everything there is.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Values are unique, so a value identifies its record: ``producer:number``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from zlib import crc32
 

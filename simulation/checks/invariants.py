@@ -32,8 +32,6 @@ of Kafka's replication and of KIP-966).
 =============================  ===================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 from zlib import crc32

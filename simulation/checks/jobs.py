@@ -16,8 +16,6 @@ Events are noted on the broker, so their order is exact and no response is lost.
 A record that ends neither accepted, cancelled nor as a dead letter violates ``Recovers``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple

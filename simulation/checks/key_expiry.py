@@ -3,8 +3,6 @@
 That none expires early is ``NothingGoesEarly``, and that none returns is ``Linearizable``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 

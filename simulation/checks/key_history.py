@@ -4,8 +4,6 @@ Each key is linearizable on its own, so a request for several keys is recorded a
 read that failed proves nothing and is left out. Nothing here comes from the code under test.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

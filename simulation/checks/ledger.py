@@ -15,8 +15,6 @@ replica's batch may lack records of the original, but the replica as a whole mus
 =========================  =======================================================================
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ for nothing. A record is as old as the latest of its timestamps and the start of
 transactions, and :mod:`.backlogs` to jobs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Final

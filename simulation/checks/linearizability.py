@@ -20,8 +20,6 @@ later operations, so the check never rejects a correct history.
 ======================  ==========================================================================
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator

@@ -8,8 +8,6 @@
 ====================  ===========================================================================
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass

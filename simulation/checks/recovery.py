@@ -4,8 +4,6 @@
 are assigned; all requests have a response, and all records are committed and read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 

@@ -3,8 +3,6 @@
 Replicas compact at different times, so their bytes differ. Their tables must not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.common.record.batch import RecordBatch

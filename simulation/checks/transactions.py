@@ -14,8 +14,6 @@ against what its producer had requested by then:
 ========================  =======================================================================
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

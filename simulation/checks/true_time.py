@@ -6,8 +6,6 @@ After *clock jumps*, which may hit a majority, no time can be expected.
 A *leap* is a jump of all clocks by days: brokers must postpone deletions, but not deliveries.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Final
 

@@ -4,8 +4,6 @@ An event is reported where it originates, not where another component receives i
 acknowledgement is reported when the leader decides to send it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import Final, Protocol, cast
 

@@ -5,8 +5,6 @@ The caller decides whether the cluster promises to survive that: as for flipped 
 must have the machine's records, and other voters its metadata.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Final

@@ -8,8 +8,6 @@ two clocks       all brokers restart, one of them late, so that the others canno
 ===============  =================================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -28,8 +28,6 @@ single pause        it pauses once, for less or more than its session timeout
 ==================  ==============================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import permutations
 from typing import Final

@@ -8,8 +8,6 @@ The nemesis cannot check such deadlines: its faults overlap, and it heals them b
 ====================  =============================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -7,8 +7,6 @@ deposed leader   a leader is cut off from the other brokers, while clients still
 ===============  =================================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

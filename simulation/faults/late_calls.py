@@ -4,8 +4,6 @@ A request can wait in a socket buffer long after its caller has given up. Here s
 its own connection, which later faults of its sender do not affect. It is lost if its receiver dies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -43,8 +43,6 @@ late markers        a coordinator is deposed while it retries a marker; the retr
 ==================  ==============================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final

@@ -5,8 +5,6 @@ every record: a broker that loses its disk still counts as in sync, and as the n
 its missing heartbeats are detected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final

@@ -12,8 +12,6 @@ A quorum of one or two voters does not survive a lost directory. So directories 
 only in half of the seeds, once there are three voters, and then there are never fewer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Sets the wall clocks of machines wrong, and corrects them; for the nemesis."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ The metadata quorum's files are left unchanged, unless a whole directory is rest
 voter loses the votes and acknowledged entries that came after the backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from random import Random

@@ -3,8 +3,6 @@
 ``LossIsReported``: a log that lost synced records with a damaged journal is suspect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from random import Random

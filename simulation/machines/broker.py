@@ -4,8 +4,6 @@ It starts and stops as described in :mod:`ottla.broker.lifecycle`. Its environme
 disk, the clock, threads, connections to other brokers, and random numbers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial

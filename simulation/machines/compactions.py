@@ -1,7 +1,5 @@
 """Replaces the compaction process: does the same work, step by step, on the simulated disk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from concurrent.futures import Executor

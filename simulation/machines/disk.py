@@ -30,8 +30,6 @@ Rules for tests
    created *and its parent synced*, or a crash removes it with all its contents.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections import Counter

@@ -4,8 +4,6 @@ Only the socket is replaced. So framing, pings, and the order in which callbacks
 round are those of production.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable
 from typing import NoReturn

@@ -5,8 +5,6 @@ several *versions* of the rest: the current one, or one that was truncated since
 because a crash can undo an unsynced truncation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from random import Random

@@ -4,8 +4,6 @@ SQLite works on a copy in memory, and each commit rewrites the whole file. So a 
 can tear the file, which is harsher than SQLite's own log.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections import Counter
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 Also defines :class:`Machinery`, which all machines of a simulation share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -17,8 +17,6 @@ process may be *slow*, which delays everything that it sends and receives. A dir
 may also be *impaired*: a message on a link then holds up those behind it, for a while or for good.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from enum import Enum, auto

@@ -7,8 +7,6 @@ A process is either *killed* (it loses its memory and, depending on the seed, un
 *crashed* in the middle of a disk operation, *stopped* cleanly, or *failed* because its disk failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path

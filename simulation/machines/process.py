@@ -8,8 +8,6 @@ Each process has its own clocks. The monotonic clock starts at an arbitrary valu
 fast or slow; the wall clock is the world's time plus an offset.
 """
 
-from __future__ import annotations
-
 from math import ceil
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A producer budget that evicts all the time, wherever the invariants hold even then."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from ottla.storage.log.producer_budget import LogProducers, ProducerBudget

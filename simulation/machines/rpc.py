@@ -11,8 +11,6 @@ briefly after a failed attempt or a broken connection.
     (cancel, call)                ──►  ◄──  (status, call, code, details)
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections import deque

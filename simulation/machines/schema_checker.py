@@ -3,8 +3,6 @@
 A schema is a generation and a name, such as ``3/abc``. It is compatible with earlier generations.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ A call takes effect at one moment between its request and its response. A *late*
 caller, and takes effect afterwards, even if the caller has died or was deposed meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence

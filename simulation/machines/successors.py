@@ -3,8 +3,6 @@
 Each has a world of its own and a copy of the store, so the source continues, and can be lost again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 

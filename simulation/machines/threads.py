@@ -4,8 +4,6 @@ Each :class:`SimulatedExecutor` or :class:`SimulatedWorker` runs its jobs one af
 delays that the seed determines. A slow disk lengthens the delays.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Replaces the upload process: does the same work on the broker's loop and simulated disk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import aclosing
 from typing import Final

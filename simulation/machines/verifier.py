@@ -1,7 +1,5 @@
 """Rereads a simulated broker's logs continually, as a real broker's verifier and readers do."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.api.gate import GateState

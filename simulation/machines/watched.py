@@ -1,7 +1,5 @@
 """The real partitions of a simulated broker, extended to report their actions to the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar, Final

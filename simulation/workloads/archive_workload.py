@@ -3,8 +3,6 @@
 The other workloads write and read; :mod:`simulation.checks.archives` has the invariants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 

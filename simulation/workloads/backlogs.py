@@ -11,8 +11,6 @@ give their offsets to others, so a job is known by its value.
 ====================  ==========================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import count
 from typing import Final

@@ -12,8 +12,6 @@ chunk, the restore must pass all checks; otherwise the next backup must.
 pruning keeps the last complete backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Executor, Future
 from pathlib import Path

@@ -6,8 +6,6 @@ logs as a resend of dead letters does: it commits their replacements, and then d
 keys from a topic that it compacts only for a while.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -9,8 +9,6 @@ other workloads share the scheduler with them. Where nothing else fails, these m
 =================  ================================================================================
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -11,8 +11,6 @@ hits the controller. It lasts while these are checked:
 ====================  =============================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

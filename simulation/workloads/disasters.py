@@ -5,8 +5,6 @@ directories in :mod:`simulation.workloads.older_copies`. During faults, the arch
 description may lack the latest topics and deletions; afterwards it must have them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import Final

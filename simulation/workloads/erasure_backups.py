@@ -4,8 +4,6 @@
 confirmed before the last backup at its location began. Its other records are those of the source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import Final

@@ -7,8 +7,6 @@ by its value, partition and offset, which a restore keeps.
 ``RestoreKeepsOthers``  it has every other record, and is in doubt only about a range of times
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial

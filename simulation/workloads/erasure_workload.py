@@ -5,8 +5,6 @@
 The workload adds ``ErasureIsDone``: after the faults, every erasure is reported as done.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import partial

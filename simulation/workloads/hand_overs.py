@@ -10,8 +10,6 @@ Only its metadata and its heartbeats come from the simulated client.
 ===============  ===============================================================================
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from itertools import count

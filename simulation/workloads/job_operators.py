@@ -5,8 +5,6 @@ have taken effect, and excuses the jobs that it names. A confirmed one accounts 
 number of jobs that it returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Each backup is restored as a new cluster, and one also as a topic of its source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 

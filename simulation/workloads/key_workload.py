@@ -5,8 +5,6 @@ After the faults, the clients continue until the history has every kind of opera
 (``KeysAreServed``). :mod:`simulation.checks.linearizability` judges the history.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial

@@ -9,8 +9,6 @@ one:
 ===============  ================================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial

@@ -12,8 +12,6 @@ copy and go back. The mirror's ``--group`` omits one. The promotion is never for
 ======================  ==========================================================================
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence

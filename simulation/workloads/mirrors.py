@@ -16,8 +16,6 @@ If the cluster has an archive, an operator enables it for some copies.
 ======================  ==========================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import takewhile

@@ -6,8 +6,6 @@ The operator's restores are interrupted at random, and repeated until one comple
 ``InterimIsKept``      it also has every record that was acknowledged after the deletion
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

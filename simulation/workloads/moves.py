@@ -10,8 +10,6 @@ few replicas. They must get the others without a request.
 internal topics have their replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final

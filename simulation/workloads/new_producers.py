@@ -13,8 +13,6 @@ Their records go into the history of all producers, so :mod:`simulation.checks.c
 those that are lost, duplicated or reordered.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial

@@ -6,8 +6,6 @@ had archived must be readable, and what the source has uploaded since must stay 
 ``LaterUploadsAreKept``: an older copy keeps what its source uploaded later.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 from typing import Final

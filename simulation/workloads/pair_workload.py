@@ -14,8 +14,6 @@ selects the pair. The second fault comes before or after the cluster has reacted
 =====================  ============================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from typing import Final

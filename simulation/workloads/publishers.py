@@ -11,8 +11,6 @@ repeats, so any duplicate would be the broker's. Both send single requests, or s
 =========================  =======================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import pairwise

@@ -4,8 +4,6 @@ So its partitions have whatever the other workloads cause: retention, deleted re
 and aborted transactions. :mod:`simulation.checks.jobs` has the invariants.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 

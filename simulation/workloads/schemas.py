@@ -8,8 +8,6 @@
 ===========================  =====================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final

@@ -1,7 +1,5 @@
 """The interface between a scenario and the workload of one service, such as queues."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

@@ -13,8 +13,6 @@ takes effect.
 =======================  =========================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

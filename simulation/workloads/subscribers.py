@@ -13,8 +13,6 @@ Members of groups sometimes crash, and forget their position and their unprocess
 The run ends only when each mode has processed every record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final

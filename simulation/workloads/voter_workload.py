@@ -13,8 +13,6 @@ image. :mod:`simulation.faults.voter_nemesis` changes the voters.
 =======================  =========================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import count

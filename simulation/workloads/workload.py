@@ -6,8 +6,6 @@ commits offsets. Further clients update and delete the keys of a compacted topic
 All of these clients are killed, hang, leave and come back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """One word for an address means the same on the three ports of a broker."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A broker starts whole or not at all, says when it serves, and stops so that nothing is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import urllib.request

@@ -1,7 +1,5 @@
 """A broker whose certificate ends says so, wherever its operator looks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import urllib.request

@@ -3,8 +3,6 @@
 The system calls are watched by Python's own profiler: nothing takes their place.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

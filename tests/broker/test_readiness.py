@@ -1,7 +1,5 @@
 """A broker with a full disk is ready only if a load balancer would have no other address."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace

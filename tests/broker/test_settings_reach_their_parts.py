@@ -4,8 +4,6 @@ A broker is put together twice by the code that does so in production, without b
 one setting changes must change something in the parts, and not in the configuration alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path

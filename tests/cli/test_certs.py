@@ -1,7 +1,5 @@
 """``ottla certs create`` leaves files that a cluster can use, and touches none that is there."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

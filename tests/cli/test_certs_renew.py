@@ -1,7 +1,5 @@
 """Certificates are renewed by one command, before their end and after it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

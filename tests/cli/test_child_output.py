@@ -1,7 +1,5 @@
 """Lines of several processes on one stream have the names of their processes."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Commands that change a cluster ask it for the right thing and say what came of it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 Fixed ports are above 60999, since Linux gives lower ones to outgoing connections at random.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

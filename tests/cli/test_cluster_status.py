@@ -1,7 +1,5 @@
 """The status of a cluster says who does what and what is in trouble, to people and to programs."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

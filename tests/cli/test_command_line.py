@@ -1,7 +1,5 @@
 """The command line takes what it documents and refuses the rest in one sentence that helps."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

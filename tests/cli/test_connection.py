@@ -1,7 +1,5 @@
 """What a broker says that a client has to type to reach it works as it stands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ottla.cli.connection import options_to_reach

@@ -1,7 +1,5 @@
 """The console opens nothing that a broker's other ports keep closed."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cli.server.console import names_of, why_closed

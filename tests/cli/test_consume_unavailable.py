@@ -1,7 +1,5 @@
 """``ottla consume`` prints the partitions that it can read, and names the others."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A bundle states why it lacks a broker's log."""
 
-from __future__ import annotations
-
 from ottla.cli.doctor.broker_logs import fetch_logs
 from ottla.client.admin.admin import Admin
 from tests.client.conftest import trio  # noqa: F401 -- a fixture

@@ -1,7 +1,5 @@
 """``ottla group alter`` changes the settings of a group, which need not exist."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.cli.main import run

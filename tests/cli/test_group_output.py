@@ -1,7 +1,5 @@
 """``ottla group`` shows partitions in ranges, and takes only what names partitions that exist."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """While groups have no coordinator, a list waits, fails or says so, and nothing acts on it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

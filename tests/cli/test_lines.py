@@ -1,7 +1,5 @@
 """Input becomes lines, all of them, every byte, whatever is at its other end."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

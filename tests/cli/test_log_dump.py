@@ -1,7 +1,5 @@
 """``ottla log dump`` shows what is in a log's files, and its status says whether they are sound."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``ottla log verify`` says whether a directory is sound, and its status says the same."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from uuid import UUID

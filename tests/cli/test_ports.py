@@ -1,7 +1,5 @@
 """A port that cannot be had is answered with the option that chooses another, and one that can."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A command that waits for an answer notices what was deleted or recreated meanwhile."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

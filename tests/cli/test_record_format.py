@@ -1,7 +1,5 @@
 """What a format writes for a record is every byte of what it names, and one line a record."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

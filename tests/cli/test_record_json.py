@@ -1,7 +1,5 @@
 """A record survives the way to JSON and back; a line that is no record is refused in a sentence."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

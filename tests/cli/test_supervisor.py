@@ -1,7 +1,5 @@
 """Children of one command start together, are brought back when they die, and end with it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

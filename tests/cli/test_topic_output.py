@@ -1,7 +1,5 @@
 """What ``ottla topic describe`` shows of a partition that moves."""
 
-from __future__ import annotations
-
 from ottla.cli.topic import run as topic_work
 from ottla.model.administration import ArchiveStatus, CompactionProgress
 from ottla.model.replacing import replace

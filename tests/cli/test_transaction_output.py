@@ -1,7 +1,5 @@
 """``ottla transaction`` shows what is open, marks what hangs, and aborts it."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Counts Python calls: a measure of cost that does not depend on the load of the machine."""
 
-from __future__ import annotations
-
 import sys
 
 

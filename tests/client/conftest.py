@@ -1,7 +1,5 @@
 """A cluster in memory for each test, and a way to wait for what it does."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -4,8 +4,6 @@ What is committed is never lost. What a leader has appended and not yet committe
 survive or not, as the plan says; a leader that hung and wakes up finds that it leads no more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 

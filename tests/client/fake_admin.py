@@ -2,8 +2,6 @@
 
 # ruff: noqa: N802 -- gRPC gives these methods their names and arguments
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

@@ -9,8 +9,6 @@ end of the plan means that all goes well.
 
 # ruff: noqa: N802 -- gRPC gives these methods their names and arguments
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Iterator

@@ -4,8 +4,6 @@ It is served by the brokers' own servicers; only the shell around the machine is
 commits at once. A coordinator may move, forget its members, or refuse.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

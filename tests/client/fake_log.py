@@ -1,7 +1,5 @@
 """The partitions of the fake broker: batches in memory, checked as the real broker checks them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from ottla.common.record.batch import (

@@ -6,8 +6,6 @@ may move, refuse, or lose its answers.
 
 # ruff: noqa: N802 -- gRPC gives these methods their names and arguments
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -5,8 +5,6 @@ said that the other is none any more; what is committed never goes back, and nev
 that no member was done with. At the end, every record was processed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The fake cluster on an event loop in a thread of its own, for clients that block."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Bootstrap servers are read as people write them, and what cannot be read is quoted."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.addresses import Address, parse_addresses

@@ -1,7 +1,5 @@
 """A request that any broker can answer avoids slow brokers, and leaves time for a refusal."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

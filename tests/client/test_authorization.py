@@ -1,7 +1,5 @@
 """A client sends the newest token that it can have, and waits for none once it has started."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

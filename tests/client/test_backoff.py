@@ -1,7 +1,5 @@
 """Delays double, keep below their bound, and start again after a success."""
 
-from __future__ import annotations
-
 import random
 
 from ottla.client.backoff import Backoff

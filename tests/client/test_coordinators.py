@@ -1,7 +1,5 @@
 """A request to a coordinator has its time, however long the process stood still meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import nullcontext
 from types import SimpleNamespace

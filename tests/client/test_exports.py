@@ -1,7 +1,5 @@
 """``import ottla.client`` costs nothing, and everything public is there when it is used."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,8 +1,6 @@
 """A client goes to a new leader as soon as one is known, wherever the old one is and whatever of it
 still comes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

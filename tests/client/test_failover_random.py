@@ -1,7 +1,5 @@
 """Whatever leaders do, no record is lost, repeated or out of order, in the log or for a reader."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The shared event loop runs what other threads give it, and stops what they no longer wait for."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The metadata of the cluster is fetched when needed, shared, and replaced when it is wrong."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

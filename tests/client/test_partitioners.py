@@ -1,7 +1,5 @@
 """A key goes to the partition where the Java client sends it, and keyless records take turns."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """A profile says how to reach a cluster and as whom, and keeps its secrets from other users."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A client uses the environment's proxy for brokers far away, unless NO_PROXY names them."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.addresses import parse_addresses

@@ -1,7 +1,5 @@
 """What a failed call means: the broker's own words where there are any, else what gRPC saw."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 from google.protobuf import any_pb2

@@ -1,7 +1,5 @@
 """Settings have the names that Kafka users type, and nonsense is refused with a sentence."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from dataclasses import fields

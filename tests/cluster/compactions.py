@@ -1,7 +1,5 @@
 """Compaction of the logs of a :class:`tests.cluster.world.World`, without a process of its own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from pathlib import Path
 

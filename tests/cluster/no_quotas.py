@@ -1,7 +1,5 @@
 """Stands in for the quotas of a broker that has none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.cluster.api.services import ClientRate

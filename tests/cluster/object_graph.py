@@ -1,7 +1,5 @@
 """What a tree of objects holds, down to numbers and words: to see where a value has got to."""
 
-from __future__ import annotations
-
 import dis
 import functools
 import types

@@ -1,7 +1,5 @@
 """Who waits for an image gets the first one that satisfies, after those who follow all."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """One broker's partitions on a simulated disk, with the test in the place of the metadata log."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """What is counted twice, or not at all, is noticed."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

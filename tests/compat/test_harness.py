@@ -1,7 +1,5 @@
 """The harness loses no failure of other people's tests, and excuses none without a reason."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Money that a reader sees made or lost is noticed, and so is what only a wrong log can show."""
 
-from __future__ import annotations
-
 import pytest
 
 from compat.exactly_once.transfers import Transfers

@@ -1,7 +1,5 @@
 """A controller and its metadata log in memory, spoken to in plain numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Rules and passwords are in the metadata log, and only those that mean something."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller import records

@@ -1,7 +1,5 @@
 """The time is the latest that most clocks have passed, and no single machine changes it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

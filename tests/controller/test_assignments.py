@@ -1,7 +1,5 @@
 """Replicas that were chosen for new partitions are taken as they are, if they can be."""
 
-from __future__ import annotations
-
 from ottla.controller.requests import (
     Assignment,
     CreatePartitions,

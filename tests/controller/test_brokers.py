@@ -1,7 +1,5 @@
 """Incarnations of a broker are distinguished, and others lead while it does not serve."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.registration import BROKER_HOST_CHARACTERS_MAX, BROKER_ID_MAX

@@ -1,7 +1,5 @@
 """A cluster is established once, and its voters keep the directories that they have."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.controller import Controller

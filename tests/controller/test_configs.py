@@ -1,7 +1,5 @@
 """Settings of a topic change as asked, all of a topic's or none, and only if that makes sense."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.decisions import decided

@@ -1,7 +1,5 @@
 """A decision becomes as few entries as hold it, cut where the state is sound."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.decisions import STEP_BYTES_MAX, Step, decided, step_bytes

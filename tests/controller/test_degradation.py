@@ -1,7 +1,5 @@
 """The broker that explains a lasting delay is demoted, and returns when it has been healthy."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Nothing waits for a demoted broker, except where too few others could keep the records."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.leaders import imbalanced

@@ -1,7 +1,5 @@
 """Only a replica that has everything committed is elected, and a good leader is kept."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.elections import (

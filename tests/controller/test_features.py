@@ -1,7 +1,5 @@
 """A level rises by hand, to what every broker can read, and never falls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Single consumer groups have settings of their own, and only those that mean something."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.requests import (

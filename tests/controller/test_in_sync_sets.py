@@ -1,7 +1,5 @@
 """An in-sync set changes as its leader proposes, if it proposes on what the partition is now."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """Leaders are elected on request: the preferred ones, and others only where those cannot lead."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.leaders import imbalanced

@@ -1,7 +1,5 @@
 """Without a leader, the most complete log is elected, whatever the other replicas are like."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.log_reports import (

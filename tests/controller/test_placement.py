@@ -1,7 +1,5 @@
 """Replicas of a partition are apart, and the partitions of a topic are spread evenly."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """No producer id is given away twice."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.requests import AllocateProducerIds, ProducerIdBlock

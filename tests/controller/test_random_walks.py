@@ -4,8 +4,6 @@ Requests are drawn at random and carried out entry by entry; some decisions are 
 as by a controller that fails. After every entry the state is held against the rules.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """A partition moves to other brokers while it is used, and is never on too few on the way."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.requests import Reassign, Reassignment

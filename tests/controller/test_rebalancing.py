@@ -1,7 +1,5 @@
 """A plan evens out what brokers have, empties those that drain, and moves no more than it must."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Replay makes the next state and shares the rest; a record that does not fit stops the node."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

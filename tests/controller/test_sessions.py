@@ -1,7 +1,5 @@
 """A silent broker is fenced: soon if its session broke, later if not."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A snapshot is the whole state, and the same bytes wherever and whenever it is taken."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A batch changes the state once, on the state it was decided on, or it changes nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.raft.consensus import ReplicatedStateMachine

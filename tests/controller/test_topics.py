@@ -1,7 +1,5 @@
 """A topic is created, grown or deleted whole, or the caller gets the reason."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

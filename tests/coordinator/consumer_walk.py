@@ -5,8 +5,6 @@ topics appear, grow and vanish; the coordinator is lost and another reads the lo
 its last assignment and what it has not reported as given back: that is what no two may have.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from random import Random

@@ -1,7 +1,5 @@
 """A consumer group with members that behave as clients do, and a log that can be read again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import count
 from uuid import UUID

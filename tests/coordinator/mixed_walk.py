@@ -1,7 +1,5 @@
 """Consumers of both protocols that behave like Kafka's, one step at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from typing import Any
 from uuid import UUID

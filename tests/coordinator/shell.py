@@ -1,7 +1,5 @@
 """A shard with a log, a clock and members, all in memory and at once."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

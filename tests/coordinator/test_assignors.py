@@ -1,7 +1,5 @@
 """The uniform assignor is fair and moves little; the range assignor keeps numbers together."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from random import Random
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Members of a classic group join as Kafka's do, and agree on who leads and how they assign."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

@@ -1,7 +1,5 @@
 """A member of a classic group stays in it for as long as it sends heartbeats, or waits."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.coordinator.requests import DescribeClassicGroup, LeaveGroup, LeavingMember

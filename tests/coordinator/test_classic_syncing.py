@@ -1,7 +1,5 @@
 """The leader assigns, the group is written to the log, and every member gets its part."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A member of a consumer group commits in its epoch, and in older ones what it has had since."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.coordinator.requests import CommitOffsets, OffsetToCommit

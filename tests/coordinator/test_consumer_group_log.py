@@ -1,7 +1,5 @@
 """A coordinator that reads the log of a consumer group goes on where the last one was."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

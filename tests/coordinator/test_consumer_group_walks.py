@@ -1,7 +1,5 @@
 """Whatever happens to a consumer group, no partition has two owners, and quiet brings balance."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.coordinator.consumer_walk import Walk

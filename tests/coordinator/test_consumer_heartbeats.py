@@ -1,7 +1,5 @@
 """A heartbeat must say what Kafka asks for, and is answered as Kafka would."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

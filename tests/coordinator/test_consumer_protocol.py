@@ -1,7 +1,5 @@
 """Of a consumer's subscription its topics are read, and nothing that it may claim does harm."""
 
-from __future__ import annotations
-
 import random
 import struct
 

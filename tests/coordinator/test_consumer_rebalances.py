@@ -1,7 +1,5 @@
 """A partition of a consumer group goes to its next owner once the last one has given it back."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

@@ -1,7 +1,5 @@
 """A static member of a consumer group keeps its place while it is away, and no other gets it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.coordinator.effects import Effects

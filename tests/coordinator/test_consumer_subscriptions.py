@@ -1,7 +1,5 @@
 """Members of a consumer group read the topics that their names and expressions mean at the time."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """A member of a consumer group has what its target says, no sooner than it may."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from ottla.coordinator.consumer.assignment import Assigned, Partitions

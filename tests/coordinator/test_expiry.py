@@ -1,7 +1,5 @@
 """Offsets expire when no member can come back to them, and groups go with their last one."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

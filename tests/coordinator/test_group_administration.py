@@ -1,7 +1,5 @@
 """Groups of any kind can be listed, described and deleted, or not, with Kafka's errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

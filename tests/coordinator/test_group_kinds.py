@@ -1,7 +1,5 @@
 """A group is classic or a consumer group; an empty one becomes what its next member is."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

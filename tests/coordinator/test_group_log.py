@@ -1,7 +1,5 @@
 """What the log says of groups is Kafka's, and is enough for another coordinator to go on with."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.group_records import (

@@ -1,7 +1,5 @@
 """A group reads the topics of its commits and its members, or else of its last members."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.last_topics import LAST_TOPICS_KEY_PREFIX

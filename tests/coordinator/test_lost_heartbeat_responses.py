@@ -1,7 +1,5 @@
 """Members converge although responses are lost, and their next heartbeats are not full ones."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

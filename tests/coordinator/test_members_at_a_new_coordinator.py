@@ -1,7 +1,5 @@
 """A new coordinator neither waits for a member that has left, nor fences one that has restarted."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Members of both protocols share a group, which changes its type as they come and go."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A group reads partitions that are made while it reads from their first record on."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

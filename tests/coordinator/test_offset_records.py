@@ -1,7 +1,5 @@
 """A commit is read as it was written, by the short way for usual ones and by the long way."""
 
-from __future__ import annotations
-
 from itertools import product
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Committed offsets are kept exactly, for who may commit them, until they are deleted."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """Whatever clients do, and whatever fails, groups stay whole and their log says what they are."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A static member (KIP-345) that starts again takes its own place, without a rebalance."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.group_settings import GroupSettings

@@ -1,7 +1,5 @@
 """What is divided among the members of a consumer group are topics that exist, up to a bound."""
 
-from __future__ import annotations
-
 import weakref
 
 from ottla.coordinator.consumer.assignment import count

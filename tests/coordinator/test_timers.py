@@ -1,7 +1,5 @@
 """A deadline comes when it was set for last, and costs nothing until then."""
 
-from __future__ import annotations
-
 import random
 
 from ottla.coordinator.timers import Timers

@@ -1,7 +1,5 @@
 """A regular expression means the topics that it means to RE2, and is refused where RE2 does."""
 
-from __future__ import annotations
-
 import gc
 import random
 import tracemalloc

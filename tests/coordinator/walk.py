@@ -1,7 +1,5 @@
 """Clients of classic groups that do anything at any time, and a log that may lose its end."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field

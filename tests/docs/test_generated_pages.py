@@ -1,7 +1,5 @@
 """Pages with tables that are made from the code have them as the code says."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

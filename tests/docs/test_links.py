@@ -1,7 +1,5 @@
 """Every link from one page to another leads to a page and a heading that exist."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

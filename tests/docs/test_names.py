@@ -1,7 +1,5 @@
 """Log events, invariants, metrics and files of tests have the names by which pages call them."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 import re

@@ -1,7 +1,5 @@
 """The Python programs that pages for users show run as they stand."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -4,8 +4,6 @@ What it has each broker set, and the commands that it shows, are taken from the 
 ports are those of this machine. Nothing is refused, and nothing lost.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import threading

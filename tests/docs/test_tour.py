@@ -4,8 +4,6 @@ The brokers listen at other ports than a newcomer's, which the environment says,
 can be run beside them; only ``curl`` needs the port.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

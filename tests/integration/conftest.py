@@ -7,8 +7,6 @@ clock of one broker's process. The tests of degraded machines also need a C comp
 devices.
 """
 
-from __future__ import annotations
-
 import gc
 import warnings
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """One ``replace`` for dataclasses and structs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """A follower, spoken to in plain numbers, and a log of which nothing but epochs matters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.model.ids import LeaderEpoch, Offset

@@ -1,7 +1,5 @@
 """A leader of one partition, spoken to in plain numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch

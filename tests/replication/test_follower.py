@@ -1,7 +1,5 @@
 """A follower copies what its leader sends, cuts where the logs part, and acks what lasts."""
 
-from __future__ import annotations
-
 from ottla.model.ids import Offset
 from ottla.replication.follower import (
     AdvanceHighWatermark,

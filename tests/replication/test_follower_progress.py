@@ -1,7 +1,5 @@
 """A follower was caught up at the latest time whose records it holds today."""
 
-from __future__ import annotations
-
 from ottla.model.ids import BrokerEpoch, Offset
 from ottla.replication.follower_progress import FollowerProgress
 

@@ -5,8 +5,6 @@ call between them that breaks. A broker learns of an election late, and may cras
 was durable. All is compared with what leaders have shown as committed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from random import Random
 from typing import cast

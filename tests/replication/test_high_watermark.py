@@ -1,7 +1,5 @@
 """A leader commits what every replica that counts holds, and shows no less than was shown."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import NotEnoughReplicasError

@@ -1,7 +1,5 @@
 """Who is slow leaves the in-sync set, who has everything joins it, if the controller agrees."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.ids import BrokerEpoch, BrokerId, PartitionEpoch

@@ -1,7 +1,5 @@
 """A leader refuses what does not fit, without a change, and says when and what it is."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import (

@@ -4,8 +4,6 @@ A leader, three brokers of which some are replicas, and a controller, each with 
 one learns of another comes late. The checks look at the truth, not at what the leader knows.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
 from copy import deepcopy

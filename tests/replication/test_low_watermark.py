@@ -1,7 +1,5 @@
 """Records are deleted when no replica that may lead has them any more, whatever happens to it."""
 
-from __future__ import annotations
-
 from ottla.model.ids import Offset
 from ottla.replication.follower import LogStartDurable
 from ottla.replication.leader import AdvanceLowWatermark

@@ -1,7 +1,5 @@
 """Followers that a reassignment brings join as others do; those it removes count until then."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import NotEnoughReplicasError, NotLeaderOrFollowerError

@@ -1,7 +1,5 @@
 """A leader knows what every replica has, and a follower that missed a removal starts over."""
 
-from __future__ import annotations
-
 from ottla.model.ids import Offset
 from ottla.replication.follower import AppendBatches, LeaderSent, LinkClosed, StartAt
 from tests.replication.copying import Copy

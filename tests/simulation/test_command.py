@@ -1,7 +1,5 @@
 """``make simulate`` runs seeds, and prints what a failing one violates and how to repeat it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A simulated crash takes what was not synced, in every way it may, and never what was."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Whatever is done to a simulated disk before a crash, what the port promises is there after it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A history of clients is clean if, and only if, a commit log can have produced it."""
 
-from __future__ import annotations
-
 import pytest
 
 from simulation.checks.guarantees import KINDS, LAST_READER, History, Outcome, Polled, Sent, check

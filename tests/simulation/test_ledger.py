@@ -1,7 +1,5 @@
 """Whom the simulation counts as a full copy, before it destroys another one."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.ids import TopicPartition

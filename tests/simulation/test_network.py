@@ -1,7 +1,5 @@
 """Links of the simulated network keep order, hold up what is blocked, and end as a whole."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

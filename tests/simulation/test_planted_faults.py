@@ -1,7 +1,5 @@
 """The simulation finds known mistakes in the protocols, each within a bounded number of seeds."""
 
-from __future__ import annotations
-
 import pytest
 
 from simulation.faults.planted.catalogue import PLANTED_FAULTS

@@ -1,7 +1,5 @@
 """Whole clusters keep their promises through the faults of a few seeds, and a seed is a history."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

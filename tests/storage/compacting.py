@@ -1,7 +1,5 @@
 """Logs of records with keys, compacted as a broker does it, without its processes and threads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

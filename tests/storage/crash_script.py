@@ -5,8 +5,6 @@ acknowledged as durable, what was cut off. An operation that did not return may 
 not, so while one runs the model holds the states before it and after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 

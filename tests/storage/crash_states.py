@@ -5,8 +5,6 @@ and a random crash rarely hits that. Between two syncs the set of possible state
 is enough to enumerate them just before each sync, and when an operation has returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy, deepcopy
 from pathlib import Path

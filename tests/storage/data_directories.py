@@ -1,7 +1,5 @@
 """Data directories on a simulated disk, and logs in them, for tests that speak of both."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from uuid import UUID
 

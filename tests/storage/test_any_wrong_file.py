@@ -5,8 +5,6 @@ What a trusted copy shows spreads to the others when it leads: a later log start
 records, and so does a segment that seems older than it is.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

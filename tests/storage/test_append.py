@@ -1,7 +1,5 @@
 """The leader's append gives contiguous offsets, stamps every batch, and is done whole or not."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import (

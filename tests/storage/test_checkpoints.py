@@ -1,7 +1,5 @@
 """The files of a data directory are Kafka's, replaced whole, and not trusted when damaged."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 from uuid import UUID

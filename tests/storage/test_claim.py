@@ -1,7 +1,5 @@
 """A data directory has one owner, and another broker gets a clear error."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

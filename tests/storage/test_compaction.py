@@ -1,7 +1,5 @@
 """Compaction keeps the last record of each key, and everything else that a reader relies on."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import suppress
 from random import Random

@@ -1,7 +1,5 @@
 """Whatever operation of the disk a power failure meets, a log in compaction keeps its contents."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from random import Random
 

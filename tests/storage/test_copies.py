@@ -1,7 +1,5 @@
 """A copied data directory is not taken for the one that the broker wrote to last."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Opening, appending and reading cost the same however much is in the log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

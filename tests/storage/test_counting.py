@@ -1,7 +1,5 @@
 """A log counts records, not offsets, and reads little to do so."""
 
-from __future__ import annotations
-
 from itertools import count
 from random import Random
 

@@ -1,7 +1,5 @@
 """Whatever operation of the disk a power failure meets, nothing acknowledged is lost or changed."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """What is cut off a log is gone, for readers and for the next start; what is left is untouched."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Records that were safe once and are not any more are reported with file and position."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import StorageError

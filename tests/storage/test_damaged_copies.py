@@ -1,7 +1,5 @@
 """A damaged log can be set aside and copied again, or opened with what is sound of it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import StorageError

@@ -1,7 +1,5 @@
 """A disk that fails stops all writes, one that is full only for a time; no record is lost."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A dump shows what is in every file, and finds what is wrong without believing any of it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What was deleted stays deleted, and a lost beginning is distinguished from a deleted one."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

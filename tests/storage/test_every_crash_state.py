@@ -1,7 +1,5 @@
 """No sync can be left out: each operation on a log survives every enumerated power failure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import copy
 from pathlib import Path

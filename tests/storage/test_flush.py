@@ -1,7 +1,5 @@
 """A flush makes durable what is there when it begins, and says how far; it works beside appends."""
 
-from __future__ import annotations
-
 import errno
 from threading import Event, Thread
 

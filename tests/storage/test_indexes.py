@@ -1,7 +1,5 @@
 """Indexes are Kafka's bytes, find the last entry not beyond, and say when they are unsound."""
 
-from __future__ import annotations
-
 import errno
 import tracemalloc
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Compaction reads the keys of what was compacted before once, and then goes by their hashes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

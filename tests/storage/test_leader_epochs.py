@@ -1,7 +1,5 @@
 """Leader epochs show where each leader's records begin and end, through truncation and restart."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

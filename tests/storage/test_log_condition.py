@@ -1,7 +1,5 @@
 """A log says whether it may lack what it once had, and does not forget it over restarts."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.ids import BrokerEpoch, LeaderEpoch, Offset

@@ -1,7 +1,5 @@
 """The logs of a directory outlive every stop; what is wrong with one is kept from the others."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import suppress
 from pathlib import Path

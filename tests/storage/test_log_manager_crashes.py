@@ -1,7 +1,5 @@
 """Wherever the power fails, the next start finds every record that was acknowledged."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 from uuid import UUID

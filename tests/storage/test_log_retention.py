@@ -1,7 +1,5 @@
 """Old segments leave a log that is in use, at once, and the disk after the delay."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import OffsetOutOfRangeError

@@ -1,7 +1,5 @@
 """A partition that had records and has no directory is offline, until its topic is deleted."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import StorageError

@@ -1,7 +1,5 @@
 """A retry is recognised, a gap refused, a zombie fenced, and a restart changes none of it."""
 
-from __future__ import annotations
-
 import random
 import struct
 

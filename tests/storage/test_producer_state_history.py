@@ -1,7 +1,5 @@
 """Whatever producers send, each record is appended once and in order, across restarts."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from hypothesis import settings

@@ -1,7 +1,5 @@
 """A new leader answers a producer's retries as its predecessor would have, from its own log."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import RecordBatch

@@ -1,7 +1,5 @@
 """The last five batches of every idempotent producer are known after any restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.errors import InvalidProducerEpochError, OutOfOrderSequenceError

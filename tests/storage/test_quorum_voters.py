@@ -1,7 +1,5 @@
 """A data directory knows which brokers keep its cluster's metadata, and is refused to others."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from uuid import UUID
 

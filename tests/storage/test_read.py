@@ -1,7 +1,5 @@
 """A read returns whole batches from the one that holds the offset, within its bounds."""
 
-from __future__ import annotations
-
 from random import Random
 from struct import iter_unpack, pack
 

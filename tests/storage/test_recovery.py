@@ -1,7 +1,5 @@
 """Opening a log finds what a stop left: at once after a clean one, by reading after any other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

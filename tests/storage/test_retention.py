@@ -1,7 +1,5 @@
 """Old segments go by age, size and log start, in order, and never what may still be needed."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

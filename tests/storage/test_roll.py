@@ -1,7 +1,5 @@
 """A segment is closed when it is full, old, or its indexes can take no more; then it is whole."""
 
-from __future__ import annotations
-
 from struct import iter_unpack
 
 from ottla.model.ids import LeaderEpoch, Offset

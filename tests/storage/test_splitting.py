@@ -1,7 +1,5 @@
 """A split frees the deleted beginning of a segment, and changes nothing that a reader can see."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

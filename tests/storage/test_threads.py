@@ -1,7 +1,5 @@
 """Readers and syncs in other threads see a log that only grows, whole batches at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lookup by time finds the first record at or after it, and the latest record of all."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The log knows which transactions are open, and which were aborted where."""
 
-from __future__ import annotations
-
 from struct import unpack
 
 from ottla.model.ids import Offset

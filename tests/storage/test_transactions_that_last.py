@@ -1,7 +1,5 @@
 """What is open and what was aborted is known after restarts, crashes, truncation and retention."""
 
-from __future__ import annotations
-
 import random
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Lookups and retention find the newest record of a segment whose index has lost its end."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.ids import Offset

@@ -1,7 +1,5 @@
 """A directory is checked by hand: what is wrong is found, and a broker at work is no damage."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

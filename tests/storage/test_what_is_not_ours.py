@@ -1,7 +1,5 @@
 """Nothing is removed from a data directory but what is certainly ours and was deleted."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

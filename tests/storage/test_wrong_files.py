@@ -5,8 +5,6 @@ a partition is offline, or says that it may lack records, or gives an error to r
 exactly the records that it had.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """A log on a simulated disk, for tests that speak of records, offsets and crashes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from struct import pack

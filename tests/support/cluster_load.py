@@ -1,7 +1,5 @@
 """Applications that write and read while a test hurts the cluster, and what must hold then."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """What tests of clusters ask: single requests to a single broker, and who shall lead."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

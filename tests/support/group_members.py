@@ -1,7 +1,5 @@
 """Members of groups by several client libraries, each polling on a thread of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import threading

@@ -1,7 +1,5 @@
 """A client of Kafka's protocol that says and reads one frame at a time."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import Any, Self

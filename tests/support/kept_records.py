@@ -1,7 +1,5 @@
 """A topic whose records every broker must keep, whatever its own clock or settings say."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

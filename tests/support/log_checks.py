@@ -4,8 +4,6 @@ A check that deletes nothing leaves no trace. So each broker gets two *witnesses
 it hosts, and that lose records at every check, whatever its clock shows. It logs those deletions.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from typing import Final

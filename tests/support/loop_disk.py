@@ -5,8 +5,6 @@ nothing reaches the image, so the next mount finds only what was synced or writt
 model a drive that loses or reorders the writes in its own cache.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import mmap

@@ -1,7 +1,5 @@
 """A disk that a test can fill."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

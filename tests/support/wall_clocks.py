@@ -4,8 +4,6 @@ Monotonic clocks stay correct, as they do when a machine's time is set. So do th
 which the kernel assigns.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -8,8 +8,6 @@ The clients are the ordinary ones with their defaults but for timeouts: a record
 ``delivery_timeout_ms`` to be acknowledged, after which its outcome is unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping

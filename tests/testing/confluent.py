@@ -1,7 +1,5 @@
 """A client of Kafka for tests of faults: librdkafka, quiet and quick to give up."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

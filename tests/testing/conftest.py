@@ -1,7 +1,5 @@
 """The fixtures of the kit, for the tests of the kit; where it is installed, pytest finds them."""
 
-from __future__ import annotations
-
 from ottla.testing.plugin import (
     _ottla_session_broker,
     _ottla_session_cluster,

@@ -1,7 +1,5 @@
 """What a test does to a broker, a real client feels, and afterwards all is well again."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

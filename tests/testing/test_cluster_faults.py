@@ -1,7 +1,5 @@
 """What a test does to a cluster, a real client survives or gets an error for."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

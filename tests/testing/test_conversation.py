@@ -1,7 +1,5 @@
 """In the middle of a connection, responses keep their order, however its bytes are cut up."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

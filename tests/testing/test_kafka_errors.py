@@ -1,7 +1,5 @@
 """Every request of Kafka's can be refused: the response says so where clients look for it."""
 
-from __future__ import annotations
-
 import importlib
 from random import Random
 from typing import Any

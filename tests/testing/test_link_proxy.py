@@ -1,7 +1,5 @@
 """A cut proxy passes nothing on, without an error; a healed one passes on again."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The fixtures do what pytest's users expect, say why they cannot, and leave nothing behind."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Ports for tests are free, and none is given twice."""
 
-from __future__ import annotations
-
 import socket
 import sys
 

@@ -3,8 +3,6 @@
 Any failure ends the process at once, so that it cannot pass for a quiet tenant.
 """
 
-from __future__ import annotations
-
 import os
 import pkgutil
 import resource

@@ -1,7 +1,5 @@
 """Tenants that write large records as fast as default settings allow, and count the megabytes."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Tenants that are many librdkafka consumers with default settings, each in its own group."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A writer prints the time at which a record is due, and later that time with the 
 acknowledgement. So a write that fails or never completes is seen too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Tenants that administer and inspect a cluster."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import sys

@@ -5,8 +5,6 @@ requests that it stands for, by their due times. An application that makes one c
 all waiting requests with its next call, so a stall counts for every request that it has delayed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Starts a tenant, and watches its counters and its process."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

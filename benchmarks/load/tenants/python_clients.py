@@ -1,7 +1,5 @@
 """Tenants that are many consumers or workers of ``ottla.client``, with default settings."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import uuid

@@ -1,7 +1,5 @@
 """Tenants whose clients connect with TLS, log in, make one request and disconnect."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

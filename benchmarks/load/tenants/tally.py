@@ -1,7 +1,5 @@
 """A tenant's counters. They are in shared memory, so reading them never waits for a busy tenant."""
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import time

@@ -1,7 +1,5 @@
 """What a tenant is told about its cluster, and the topics that it finds there."""
 
-from __future__ import annotations
-
 import json
 import random
 from typing import Any, Final

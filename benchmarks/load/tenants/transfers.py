@@ -1,7 +1,5 @@
 """Tenants that move records as fast as they can."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tenants of the HTTP port: metrics, the console and event streams."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import re

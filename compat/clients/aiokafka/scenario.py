@@ -3,8 +3,6 @@
 Run it with ``python -m compat.clients.aiokafka.scenario 127.0.0.1:9092``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

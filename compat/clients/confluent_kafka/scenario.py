@@ -3,8 +3,6 @@
 Run it with ``python -m compat.clients.confluent_kafka.scenario 127.0.0.1:9092``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ It runs over both of FastStream's Kafka brokers: the one on aiokafka and the one
 Run it with ``python -m compat.clients.faststream.scenario 127.0.0.1:9092``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Any

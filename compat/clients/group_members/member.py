@@ -3,8 +3,6 @@
 python member.py BOOTSTRAP GROUP TOPIC classic|cooperative|consumer SESSION_MS NAME
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -3,8 +3,6 @@
 python member_grpc.py BOOTSTRAP GROUP TOPIC consumer SESSION_MS NAME
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -3,8 +3,6 @@
 Run it with ``python -m compat.clients.grpc.scenario KAFKA_ADDRESSES GRPC_ADDRESSES``.
 """
 
-from __future__ import annotations
-
 import sys
 import uuid
 from typing import Final

@@ -6,8 +6,6 @@ kafka-python discards a group join that completes between two calls of ``poll``,
 a reader here uses one long poll, and each member of a shared group polls on its own thread.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

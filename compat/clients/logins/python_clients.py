@@ -3,8 +3,6 @@
 ``python -m compat.clients.logins.python_clients logins.properties``
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import sys

@@ -3,8 +3,6 @@
 Run it with ``python -m compat.clients.quixstreams.registry BOOTSTRAP WRITING_URL READING_URL``.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import tempfile

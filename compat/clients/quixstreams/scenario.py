@@ -3,8 +3,6 @@
 Run it with ``python -m compat.clients.quixstreams.scenario 127.0.0.1:9092``.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import tempfile

@@ -5,8 +5,6 @@ The record has how often the word was there until then. ::
     python -m compat.clients.quixstreams.word_count BOOTSTRAP APPLICATION LINES COUNTS DIRECTORY
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Any

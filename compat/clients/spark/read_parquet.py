@@ -1,7 +1,5 @@
 """Print what Spark has counted: ``python -m compat.clients.spark.read_parquet DIRECTORY``."""
 
-from __future__ import annotations
-
 import sys
 
 from pyspark.sql import SparkSession

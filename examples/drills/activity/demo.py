@@ -6,8 +6,6 @@ The hour passes in a minute. This program also counts the views that it sends, a
 counts with those of the instances.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

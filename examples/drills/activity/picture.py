@@ -1,7 +1,5 @@
 """Draw counts as a page of its own: a row for each country, a column for each minute."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 

@@ -6,8 +6,6 @@ Every acknowledged record must be read back at its offset, before and after the 
 backups. Then these are lost too, and every archived record must return from the archive alone.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Compares a captured topic with its table as other programs see it: by SQL, and byte by byte."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable

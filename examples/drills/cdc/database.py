@@ -1,7 +1,5 @@
 """A PostgreSQL for the demonstration: with a port and a folder of its own, gone afterwards."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

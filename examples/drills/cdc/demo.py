@@ -7,8 +7,6 @@ has is compared with the table, and each version of each row must have come once
 table is truncated and copied again, and PostgreSQL and ``ottla sql`` must agree both times.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

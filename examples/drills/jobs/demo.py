@@ -5,8 +5,6 @@
 At the end, the workers' ledger and the dead letters must account for every job.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 python examples/drills/jobs/worker.py LEDGER [BOOTSTRAP]
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -10,8 +10,6 @@ read back and compared, byte for byte.
 """
 
 # ruff: noqa: E402 -- Ctrl-C has nothing to say while the rest is being imported
-from __future__ import annotations
-
 import signal
 
 signal.signal(signal.SIGINT, signal.SIG_DFL)

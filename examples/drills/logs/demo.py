@@ -7,8 +7,6 @@ restarted. At the end, every line of the log must be found by search, once, and 
 have raised an alert.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import json

@@ -3,8 +3,6 @@
 They come from Debian's packages and Maven, once, into ``.compat`` in the clone.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -3,8 +3,6 @@
 When it is restarted, it repeats the order for which it has no receipt.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from shop import Event, Shop, SoldOutError

@@ -6,8 +6,6 @@ The checks read the raw log, without the key index or the shop's code. A second 
 conditions, and must fail them.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import signal

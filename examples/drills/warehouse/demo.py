@@ -6,8 +6,6 @@ An hour takes some seconds. At the end, DuckDB must find each view once in the t
 that was brought up to date every hour must have the numbers that were counted while sending.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

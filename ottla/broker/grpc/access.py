@@ -1,7 +1,5 @@
 """``ottla.v1.AccessControl``: ACLs, users and quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, TypeVar
 

@@ -19,8 +19,6 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   held back until the memory has stopped growing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -7,8 +7,6 @@ Calls between brokers are left alone: they are few, and must not wait behind cli
 A method may also return a response that is serialized already, as ``bytes``.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from functools import partial

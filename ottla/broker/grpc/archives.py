@@ -1,7 +1,5 @@
 """``ottla.v1.Archives``: checks and repairs of the archive."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import to_builtins

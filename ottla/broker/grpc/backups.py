@@ -1,7 +1,5 @@
 """``ottla.v1.Backups``: what ``ottla backup`` and ``ottla restore`` need from a broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import grpc

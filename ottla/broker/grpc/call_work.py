@@ -1,7 +1,5 @@
 """The kind of work of each gRPC method. A stream schedules the tasks that it starts itself."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.runtime.scheduler import Work

@@ -5,8 +5,6 @@ gRPC client can do; it is encrypted only if the client uses TLS. The client id f
 metadata ``client-id-bin``, or else the first comment in the user agent.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import time

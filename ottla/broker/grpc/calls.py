@@ -5,8 +5,6 @@ leave the block are translated: typed errors to their status, cancellation to no
 else to an incident. So no method needs its own error handling.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 See :mod:`ottla.common.security.vouched_connections`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final

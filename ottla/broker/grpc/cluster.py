@@ -1,7 +1,5 @@
 """``ottla.v1.Cluster``: brokers, leaders and the metadata quorum."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.calls import Calls

@@ -1,7 +1,5 @@
 """``ottla.v1.Configs``: settings of topics, brokers and consumer groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from ottla.broker.grpc.calls import Calls

@@ -4,8 +4,6 @@ gRPC does not report when a connection opens or closes, only the peer of each ca
 counts while one of its calls is being served; an idle one costs the broker almost nothing.
 """
 
-from __future__ import annotations
-
 from ottla.cluster.api.access import Caller
 from ottla.cluster.api.services import QuotasService
 from ottla.model.errors import ThrottlingQuotaExceededError

@@ -1,7 +1,5 @@
 """The ``Contracts`` service."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.calls import Calls

@@ -1,7 +1,5 @@
 """Converts between API messages and the service layer's values. It contains no rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, cast
 

@@ -1,7 +1,5 @@
 """``ottla.v1.Erasures``: starts erasures, and reports on them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import grpc

@@ -1,7 +1,5 @@
 """Checks that a request's topics are those that its client has seen, not others of their names."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from uuid import UUID
 

@@ -9,8 +9,6 @@ The service charges credit for batches. A reader of ``Record`` messages never se
 refunded whatever exceeds the size of its responses: granting that size again is always enough.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial

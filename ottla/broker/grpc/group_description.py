@@ -1,7 +1,5 @@
 """How the gRPC server describes a group, of any type."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final

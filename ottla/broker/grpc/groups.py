@@ -1,7 +1,5 @@
 """``ottla.v1.Groups``: consumer groups and their offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 from uuid import UUID

@@ -7,8 +7,6 @@ The caller's rights are checked first, so that a guard reveals nothing. ``tests/
 has a row for each guard.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Translates the requests of ``ottla.v1.Keys``, for unary calls and streams alike."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

@@ -5,8 +5,6 @@ one was written. A lone call writes its reply in its own turn. A stream that has
 calls, which its client repeats elsewhere.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection

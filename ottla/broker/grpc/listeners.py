@@ -5,8 +5,6 @@ knows its name and returns the matching addresses. The services for clients are 
 only the inter-broker listener has the services that brokers call.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Final, Protocol

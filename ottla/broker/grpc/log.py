@@ -1,7 +1,5 @@
 """``ottla.v1.Log``: append, read, find positions."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 

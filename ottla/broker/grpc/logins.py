@@ -9,8 +9,6 @@ on all of its connections bounds them.
 The calls of such a connection log in before their requests are read, and hold a place meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable

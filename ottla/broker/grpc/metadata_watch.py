@@ -4,8 +4,6 @@ gRPC's window holds the writer back if the client does not read; the service the
 what changed, and nothing else.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Rejects calls that are meant for another cluster (:mod:`ottla.model.cluster_identity`)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Any, Final
 

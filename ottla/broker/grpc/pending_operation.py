@@ -1,7 +1,5 @@
 """Runs a read or a write of gRPC without a task: a callback steps its coroutine."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

@@ -5,8 +5,6 @@ a cancelled read. So the coroutine is stepped here instead of by a task. That le
 waiting at any time, and lets the broker decide when the event loop spends time on the copy.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

@@ -11,8 +11,6 @@ ends with that error. A stopping broker responds to the requests that it has rea
 more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

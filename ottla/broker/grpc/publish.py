@@ -5,8 +5,6 @@ failed request ends the call after the responses to the earlier ones. A stopping
 the requests that it has submitted, and reads no more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable, Iterator

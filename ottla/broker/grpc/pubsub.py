@@ -1,7 +1,5 @@
 """``ottla.v1.PubSub``: plain records, at any broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.calls import Calls

@@ -1,7 +1,5 @@
 """The standard reflection service, extended to find methods by their full names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

@@ -5,8 +5,6 @@ four. So a request that fits into memory as bytes may not fit as a message. This
 without building anything, and stops at the first limit. Small requests are parsed without it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@
 request, also on a stream (:mod:`ottla.cluster.serving.services.throttled_records`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Final, cast

@@ -10,8 +10,6 @@ helpful error, so it is set above that of :class:`Calls`. :mod:`ottla.broker.grp
 the memory of requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import Callable, Mapping, Sequence

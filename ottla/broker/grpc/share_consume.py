@@ -6,8 +6,6 @@ A Consume call has three tasks. The *reader* applies the client's messages as th
 earlier acknowledgements.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Sequence

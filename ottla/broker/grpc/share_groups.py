@@ -1,7 +1,5 @@
 """``ottla.v1.ShareGroups``: the members and the progress of share groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.callers import host_of

@@ -1,7 +1,5 @@
 """The methods of ``ShareGroups`` that list and change single jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from enum import IntEnum
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Converts acquired records to the responses of ``ShareGroups.Consume``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 

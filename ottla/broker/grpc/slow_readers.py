@@ -5,8 +5,6 @@ the response that is not being read. So the connection's socket is looked up amo
 descriptors and shut down; gRPC then cancels the calls on it and frees their messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Final

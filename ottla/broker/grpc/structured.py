@@ -8,8 +8,6 @@ enough, in the middle of a batch if necessary; a client that continues at ``next
 rest of that batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ The writer asks for a delivery only when gRPC has taken the previous one, so flo
 the leaders. With a group, closing the client's side ends the call once all outcomes are stored.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final

@@ -12,8 +12,6 @@ A client without a certificate may call only the services for clients, and only 
 Each direction stops reading while the other end does not take what it was sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import shutil

@@ -1,7 +1,5 @@
 """``ottla.v1.Topics``: create, delete, add partitions, describe."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 

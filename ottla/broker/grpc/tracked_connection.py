@@ -4,8 +4,6 @@ gRPC cancels a call whose connection has closed. The call sends nothing before i
 headers, because only then does a client's gRPC library repeat it on a new connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """``ottla.v1.Transactions``: producers with a transactional id, and their administration."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.calls import Calls

@@ -1,7 +1,5 @@
 """The lists of all Kafka requests that are served, with their handlers."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Mapping
 from typing import Final

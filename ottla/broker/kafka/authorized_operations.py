@@ -1,7 +1,5 @@
 """What a client may do, as Kafka returns it on request: a bit for each operation."""
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from ottla.cluster.api.access import AccessService

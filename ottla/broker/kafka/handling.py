@@ -11,8 +11,6 @@ Handlers do not raise operational errors, which have codes in the responses. A f
 response cannot express is raised as :exc:`DisconnectError` and closes the connection, as in Kafka.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from math import inf

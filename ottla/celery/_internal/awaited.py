@@ -4,8 +4,6 @@ An expired record stays readable for a short time. A caller that waits longer th
 result fetches the others meanwhile, as Redis pushes them to their sender.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections import OrderedDict

@@ -5,8 +5,6 @@ type. Writers never read. Readers compare the topic id and the end offset each t
 binding applies to every message that is published after its declaration has returned.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Finds the tasks in signatures that will never be sent, because an earlier step has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 

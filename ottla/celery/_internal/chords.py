@@ -14,8 +14,6 @@ A member that adds a task keeps a list under its own key, of what it has added a
 When it returns, it voids the tasks that an earlier run added but died before sending.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ kombu retries their publication without a limit, and Celery offers no policy for
 retries for as long as a task's default policy does, and then raises an error that kombu passes on.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator, Mapping

@@ -6,8 +6,6 @@ the worker does not consume is not trusted, because its sender may have no right
 
 # ruff: noqa: ANN401 -- Celery has no types
 
-from __future__ import annotations
-
 import base64
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Turns kombu's messages into records: its JSON envelope, placed by priority and ETA."""
 
-from __future__ import annotations
-
 import base64
 import json
 import math

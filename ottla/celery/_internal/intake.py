@@ -10,8 +10,6 @@ told, so that it can withdraw a task that has not started. If a lost record arri
 new lock goes to the task that the worker still has, or it is accepted if the worker has done so.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging

@@ -4,8 +4,6 @@ A channel does not know its application. Celery tells the result backend of each
 publishes it, unless the result is ignored. Such a task can still be part of a chain or a chord.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from contextvars import ContextVar

@@ -5,8 +5,6 @@ parts are joined with ``--``, and what the transport adds follows ``---``. A par
 or could be mistaken for several parts, is escaped and gets a hash of the original.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from bisect import bisect

@@ -4,8 +4,6 @@ kombu repeats a publication that fails with a transient error, as a new record. 
 is in the producer, a failure is transient only if the message is certainly not stored.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Every option of the Redis transport is used here or by kombu, or asks for what O
 An unknown option is an error, because a misspelt one could turn off TLS or a prefix.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import ssl

@@ -6,8 +6,6 @@ Events and replies name their tasks only by id, so a process also remembers its 
 
 # ruff: noqa: ANN401 -- Celery has no types
 
-from __future__ import annotations
-
 import base64
 import json
 from collections import OrderedDict

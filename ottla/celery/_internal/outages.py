@@ -5,8 +5,6 @@ the request fails. If brokers respond, a message waits for its leader for ``max_
 applies once it has left the process: only the producer can repeat it without a duplicate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final

@@ -4,8 +4,6 @@ Celery stores any error after a task's return as the task's failure. So a worker
 store results and to send the tasks that follow. The options' timeouts are meant for senders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

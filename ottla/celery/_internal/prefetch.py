@@ -1,7 +1,5 @@
 """Makes ``worker_disable_prefetch`` work, which Celery itself implements only for Redis."""
 
-from __future__ import annotations
-
 import logging
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """What a channel asks of the cluster. A request is performed in its process or in the relay."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.celery._internal.names import Stream

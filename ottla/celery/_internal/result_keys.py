@@ -6,8 +6,6 @@ finished state with a condition, and lets a worker wait until its writes succeed
 
 # ruff: noqa: ANN401 -- Celery has no types
 
-from __future__ import annotations
-
 import math
 import operator
 import time

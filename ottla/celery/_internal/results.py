@@ -3,8 +3,6 @@
 ``result_keys`` stores states, and ``workflows`` acts on the end of a task.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator

@@ -8,8 +8,6 @@ A scheduled record replaces a pending one with the same id. A task therefore kee
 that is known to be free.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -6,8 +6,6 @@ events is a *subscription*, which exists only while it is consumed, as on Redis.
 is an Ottla queue, whatever its flags are.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import re
 import warnings

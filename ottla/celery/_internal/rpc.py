@@ -5,8 +5,6 @@ Ottla the declaration is part of each attempt to publish, so the task's retry po
 An application's own subclass of Celery's backend declares first, so only its failure is deferred.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -5,8 +5,6 @@ instead, and is marked so that the brokers make it a dead letter if the lock is 
 outlast its channel, so its end arrives on any socket, under an id that is unique in the process.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.celery._internal.intake import Intake

@@ -4,8 +4,6 @@ A broadcast goes straight to the channel that subscribed. A reply is kept until 
 because Celery declares a reply queue on one connection, and reads it on several others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import OrderedDict, deque

@@ -1,7 +1,5 @@
 """Finds and creates the topics of one layout, and counts the messages of its queues."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Celery has no public way to withdraw a task that it has received, so that part u
 attributes of its requests. The tests run it with every pool.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import threading

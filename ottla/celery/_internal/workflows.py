@@ -8,8 +8,6 @@ a later report of the same failure, such as its dead letter, from repeating the 
 
 # ruff: noqa: ANN401 -- Celery has no types
 
-from __future__ import annotations
-
 import logging
 import operator
 import time

@@ -1,7 +1,5 @@
 """Options and help of ``ottla acl`` and ``ottla user``, implemented in ``access.run``."""
 
-from __future__ import annotations
-
 import functools
 import os
 import sys

@@ -1,7 +1,5 @@
 """Options and help of ``ottla quota``; :mod:`ottla.cli.access.run` implements it."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Implements ``ottla acl``, ``ottla user`` and ``ottla quota``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from ottla.cli.admin_call import with_admin

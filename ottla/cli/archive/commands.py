@@ -1,7 +1,5 @@
 """Options and help of ``ottla archive``; :mod:`ottla.cli.archive.run` implements them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any, Final

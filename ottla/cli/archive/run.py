@@ -1,7 +1,5 @@
 """Implements ``ottla archive``."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from typing import Final

@@ -1,7 +1,5 @@
 """Options and help of ``ottla backup`` and ``ottla restore``; the other modules implement them."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

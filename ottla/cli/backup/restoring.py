@@ -1,7 +1,5 @@
 """Implements ``ottla restore``."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Implements ``ottla backup``."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence

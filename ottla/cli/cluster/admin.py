@@ -1,7 +1,5 @@
 """Implements the ``ottla cluster`` commands for leaders, voters, upgrades and settings."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The cluster as the planner needs it, read through an admin client from brokers of any version."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, cast
 

@@ -5,8 +5,6 @@ the reassignments, :mod:`ottla.cli.cluster.demotion` demotions, and :mod:`ottla.
 the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ waits until brokers show it, and for the controller to resign. A reinstated brok
 in-sync sets through their leaders, which takes as long as it needs to catch up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

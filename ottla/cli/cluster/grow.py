@@ -5,8 +5,6 @@ no topic is created with too few meanwhile. ``min.insync.replicas`` comes last, 
 has enough replicas in sync.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Pure functions of the cluster's state, so a command that was interrupted finds what is left.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

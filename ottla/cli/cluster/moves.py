@@ -7,8 +7,6 @@ first and tabs between the cells::
     move  partition  replicas before  replicas after  bytes copied  bytes in all  problem
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 A terminal gets one line that is updated; a pipe gets a new line every few seconds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ The controller makes its own plan with the same planner. It can differ from the 
 or topics change meanwhile.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ broker, with its kind first and tabs between the cells::
     broker  id  replicas now  replicas then  leaders now  leaders then
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """``ottla cluster status``: queries the brokers and prints the result."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Final, Never

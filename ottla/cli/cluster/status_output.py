@@ -19,8 +19,6 @@ pipe, one line for each of these, its kind first, tabs between the cells::
 A terminal gets at most :data:`LISTED_MAX` partitions of each kind; programs get all.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Options and help of ``ottla cluster voters``; :mod:`ottla.cli.cluster.voters` implements it."""
 
-from __future__ import annotations
-
 import click
 
 from ottla.cli.arguments import parse_broker_ids

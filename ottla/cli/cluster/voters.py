@@ -1,7 +1,5 @@
 """Implements ``ottla cluster voters``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from ottla.cli.admin_call import with_admin

@@ -3,8 +3,6 @@
 :mod:`ottla.cli.connect.up` runs a worker; :mod:`ottla.cli.connect.run` calls its REST API.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``ottla connect load``: adds a loader, and waits until it has caught up."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping, Sequence

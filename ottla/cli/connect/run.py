@@ -1,7 +1,5 @@
 """Implements the ``ottla connect`` commands that call a worker's REST API."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """``ottla connect snapshot``: requests a snapshot, and shows its progress until it has finished."""
 
-from __future__ import annotations
-
 import os
 import time
 import uuid

@@ -1,7 +1,5 @@
 """``ottla connect up``: runs a Kafka Connect worker, and restarts it and its tasks on failure."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -6,8 +6,6 @@ MirrorMaker does not record that, but takes a known time for it. A cluster that 
 respond, as during an election, blocks the move like anything else, until the timeout.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

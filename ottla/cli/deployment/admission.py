@@ -3,8 +3,6 @@
 ``lineage`` and ``founding`` make the decisions.
 """
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import suppress
 from pathlib import Path

@@ -7,8 +7,6 @@ The location and the schedule are public, and each server keeps them in ``server
 are only in the plan, in join files, and in a file that root alone can read.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -8,8 +8,6 @@ The file with the bucket's keys shows that the unit is the plan's. Without that 
 installed by hand, and a plan without backups leaves it alone.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

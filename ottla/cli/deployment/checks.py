@@ -1,7 +1,5 @@
 """What must hold before a server is changed or restarted. Checks raise :exc:`CommandError`."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Options and help of ``ottla server``."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Voters change first, because a lost one weakens the quorum. Each step is derived
 state, and the controller keeps the goals, so a repeated command continues where one was stopped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

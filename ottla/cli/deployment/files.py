@@ -1,7 +1,5 @@
 """Replaces files so that a reader, also after a crash, finds the old or the new one."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

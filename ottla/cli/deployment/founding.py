@@ -4,8 +4,6 @@ A server cannot tell a peer that is unreachable from one that is not installed y
 first server of a plan may ever create the cluster, and only if nothing suggests that it exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds out which certificates a running broker presents and accepts, by a TLS handshake."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from pathlib import Path

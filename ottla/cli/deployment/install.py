@@ -10,8 +10,6 @@ They are created here, with the cluster's id, and only
 ``server.json`` follows the directories, so one without them means that data is missing.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import ssl

@@ -7,8 +7,6 @@ A broker's id follows from its server's number (:mod:`ottla.model.server_plan`),
 not know how many brokers fit on a server.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import Annotated, Final, Literal

@@ -6,8 +6,6 @@ through, so an empty data directory cannot found a cluster. The founder has that
 directory (:mod:`ottla.storage.directory.quorum_voters`).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path

@@ -15,8 +15,6 @@ There are three exceptions:
   It does not give way to a plan that trusts a CA which it has withdrawn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Protocol

@@ -1,7 +1,5 @@
 """What ``install`` and ``restart`` need of the operating system, besides files below a root."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import socket

@@ -4,8 +4,6 @@ Only a server that the plan lists as removed is ever drained, so an outdated pla
 never too many. One supervisor can stop all brokers of a server, so only its first can be a voter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """How client commands on a server reach its cluster without a profile."""
 
-from __future__ import annotations
-
 from ottla.cli.deployment.layout import GRPC_PORT, Installation, Layout, first_addresses
 from ottla.client.profile import Profile
 from ottla.common.security.identity import INSTALLER

@@ -14,8 +14,6 @@ No round needs the old key, so the plan forgets it at once, and recovering from 
 workstation is just round 1. Round 3 is the normal state.
 """
 
-from __future__ import annotations
-
 import secrets
 import uuid
 from collections.abc import Sequence

@@ -7,8 +7,6 @@ Prometheus logs in with a certificate that lasts as long as the CA. Its files th
 with the list of servers, or with the CA, when every client needs the new ``ca.pem`` anyway.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from importlib import resources

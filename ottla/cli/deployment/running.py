@@ -1,7 +1,5 @@
 """Implements ``ottla server run`` and ``ottla server restart``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ These checks run as the service, with its user, variables and sandbox (:mod:`.tr
 nothing and open no port, so the real service may be running meanwhile.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

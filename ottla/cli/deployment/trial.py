@@ -6,8 +6,6 @@ run :mod:`.start_checks` instead of the brokers. While systemd has no unit, the 
 process with the service's user and variables.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The systemd unit of a server. Its limits are those of ``systemd/ottla.service``."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from typing import Final

@@ -3,8 +3,6 @@
 A wait for the brokers ends at once if their service has exited: a dead one is not waiting.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Final

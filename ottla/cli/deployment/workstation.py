@@ -4,8 +4,6 @@
 are derived from it each time, so repeating the command restores whatever is missing.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import tempfile

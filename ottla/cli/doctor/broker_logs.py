@@ -1,7 +1,5 @@
 """Fetches the brokers' recent log events for a bug report; each broker has redacted its own."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

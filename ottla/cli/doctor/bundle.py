@@ -5,8 +5,6 @@ by :mod:`ottla.tools.health.public_settings`, and log events by
 :mod:`ottla.common.runtime.recent_events`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import platform

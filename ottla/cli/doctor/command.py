@@ -1,7 +1,5 @@
 """The options of ``ottla doctor``; :mod:`ottla.cli.doctor.run` does the work."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """Finds the plan of a cluster on this machine, so that ``doctor`` can report missing servers."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

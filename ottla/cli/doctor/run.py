@@ -1,7 +1,5 @@
 """``ottla doctor``: runs the checks of :mod:`ottla.tools.health` and prints the findings."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Options and help of ``ottla erase``; ``run.py`` and ``status.py`` implement them."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Reads the keys to erase from a file: one per line, a column of a table, or a JSON array."""
 
-from __future__ import annotations
-
 import csv
 import io
 import os

@@ -4,8 +4,6 @@ An erasure compares bytes, but ``7`` may be stored as ``{"id":7}``, as an Avro r
 bytes. So each stored key is reduced to its *spellings*: what a user could type to mean it.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterator

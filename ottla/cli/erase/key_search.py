@@ -1,7 +1,5 @@
 """Finds the records that have the keys which a user has typed, and the bytes of those keys."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads topics, including their archives, to find what an erasure would remove, and who read it."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Implements ``ottla erase``: counts the records, asks, and starts the erasure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple

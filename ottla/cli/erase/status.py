@@ -1,7 +1,5 @@
 """Implements ``ottla erase status``: what is done, and what still has the records."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections import defaultdict

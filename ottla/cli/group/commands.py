@@ -1,7 +1,5 @@
 """Options and help of ``ottla group``; :mod:`ottla.cli.group.run` implements the commands."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import click

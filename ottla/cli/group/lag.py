@@ -1,7 +1,5 @@
 """``ottla group lag``: prints what :mod:`ottla.client.admin.lags` measures."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import NamedTuple

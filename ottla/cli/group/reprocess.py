@@ -1,7 +1,5 @@
 """Implements ``ottla group reprocess`` and ``ottla group restore-offsets``."""
 
-from __future__ import annotations
-
 from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm_stakes

@@ -1,7 +1,5 @@
 """``ottla group reset-offsets``: prints the plan, asks for confirmation, and commits."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Implements the ``ottla group`` commands other than ``lag`` and ``reset-offsets``."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

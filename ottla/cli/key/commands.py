@@ -1,7 +1,5 @@
 """Options and help of ``ottla key``; :mod:`ottla.cli.key.run` implements it."""
 
-from __future__ import annotations
-
 import functools
 import os
 import sys

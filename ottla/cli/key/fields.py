@@ -4,8 +4,6 @@ Keys are compared byte for byte. Another key of the topic shows the order of the
 of them are text.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 

@@ -1,7 +1,5 @@
 """Prints keys and their records in the formats of ``ottla consume``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

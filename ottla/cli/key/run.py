@@ -1,7 +1,5 @@
 """Implements ``ottla key``. Each outcome that a script may handle has its own exit status."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

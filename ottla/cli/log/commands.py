@@ -1,7 +1,5 @@
 """Options and help of ``ottla log``; ``log_dump`` and ``log_verify`` implement it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -3,8 +3,6 @@
 Each problem is printed in place, next to the entries around it, and is counted in the last line.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections import Counter

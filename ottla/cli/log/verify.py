@@ -1,7 +1,5 @@
 """Implements ``ottla log verify``: prints each problem as it is found, then a summary."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Options and help of ``ottla mirror``; the other modules implement them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Implements ``ottla mirror status`` and ``ottla mirror promote``."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Implements ``ottla mirror run``, which ends with status 0 at Ctrl-C or SIGTERM."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Opens the source's brokers and schema registry, for all commands of ``ottla mirror``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final

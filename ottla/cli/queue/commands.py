@@ -1,7 +1,5 @@
 """Options and help of ``ottla queue``; ``run``, ``jobs`` and ``letters`` implement the commands."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

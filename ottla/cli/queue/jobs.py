@@ -1,7 +1,5 @@
 """Implements the ``ottla queue`` commands for single jobs."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Final

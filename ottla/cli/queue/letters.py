@@ -1,7 +1,5 @@
 """Implements the ``ottla queue`` commands for dead letters."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

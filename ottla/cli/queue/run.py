@@ -1,7 +1,5 @@
 """Implements the ``ottla queue`` commands other than those for dead letters."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Mapping, Sequence

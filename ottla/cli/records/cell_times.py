@@ -4,8 +4,6 @@ Only ISO 8601 with a zone, and milliseconds since 1970, are read without an opti
 and month, the time zone and the unit of a number are never guessed: a file may come from anywhere.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A cell stays text wherever its field accepts text. An empty cell of another type
 field's default, but never zero. Numbers keep all their digits.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

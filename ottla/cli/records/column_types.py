@@ -3,8 +3,6 @@
 The result only guides the conversion. The schema's codec still validates every record.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

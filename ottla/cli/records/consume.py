@@ -5,8 +5,6 @@ the end that the topic had when the command started, unless ``--follow`` is give
 is nothing to read yet, so the command waits for new records.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

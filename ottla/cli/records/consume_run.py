@@ -8,8 +8,6 @@ has not started in time, the command fails after it has printed the rest. Once a
 started, or when following, the command waits for as long as it takes, and reports that it waits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -9,8 +9,6 @@ records into a topic that cannot be taken out again.
 delimiters fit, it silently takes the comma.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections import Counter

@@ -11,8 +11,6 @@ Spreadsheets quote the fields of TSV, but databases do not. Where the two readin
 another row must show which is right, or the user must specify it.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ the columns are added up while the rows pass. Floats are exact enough for that. 
 fraction or separate thousands, so each column has a sum for both readings.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

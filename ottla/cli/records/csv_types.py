@@ -5,8 +5,6 @@ its options and the delimiter. It reads ``+5`` and ``05.3`` as numbers, NaN as m
 number of 20 or more digits as an identifier. Times are rewritten only if the user describes them.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping

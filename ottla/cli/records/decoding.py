@@ -4,8 +4,6 @@ The cluster's own registry is optional, so its failure is only a warning: a scri
 records keeps working where the registry's port is closed. A registry that the user named must work.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

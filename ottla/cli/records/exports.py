@@ -4,8 +4,6 @@
 input gives those their meaning; in JSON and CSV they are ordinary fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -13,8 +13,6 @@ mean what they mean in most languages. Each record ends its line, unless the for
 with ``\n`` or ``\0``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType

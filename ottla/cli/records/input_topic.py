@@ -1,7 +1,5 @@
 """Checks records against the topic's partitions, limits and retention before they are sent."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from typing import Final

@@ -1,7 +1,5 @@
 """The inputs of ``ottla produce``: files or standard input, and the format of each."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import os

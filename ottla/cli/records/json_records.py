@@ -4,8 +4,6 @@ A record has the text of its value, so numbers and the order of fields are kept.
 and indentation are removed. An array is read piece by piece, so it may be larger than the memory.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ The largest record, the highest partition and the range of timestamps are tracke
 file can be checked against the topic before its first record is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -12,8 +12,6 @@ pipe, but only by making it non-blocking, which would affect the calling shell. 
 longer needed the thread is abandoned; it does not keep the process from exiting.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gzip

@@ -1,7 +1,5 @@
 """Opens the file of ``--output``, which gets its name only when it is complete."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Writes the file of ``ottla consume --output``, which equals the console's download."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 A name such as ``country=DE`` has no type, so a column gets the first type that fits all its values.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Reads Parquet files, which needs the extra ``tables``. A row counts as a line."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, BinaryIO
 

@@ -1,7 +1,5 @@
 """Observes the reader of standard output, if that is a pipe."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

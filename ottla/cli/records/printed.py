@@ -9,8 +9,6 @@ ends too, may not have processed what it took. Commits then stay where they were
 repeats the records since the last commit.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

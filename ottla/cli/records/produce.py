@@ -1,7 +1,5 @@
 """Options of ``ottla produce``; :mod:`ottla.cli.records.produce_run` sends the records."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Sequence

@@ -21,8 +21,6 @@ Users often pass ``--json`` for lines that are JSON values rather than records, 
 explain how to send those unchanged.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -1,7 +1,5 @@
 """The options of ``ottla produce`` that select schemas."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Collection
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Encodes the JSON keys and values of ``ottla produce`` by the schemas of their subjects."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import cache, partial

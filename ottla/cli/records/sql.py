@@ -1,7 +1,5 @@
 """Options of ``ottla sql``; :mod:`ottla.cli.records.sql_run` runs the query."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Final, Literal

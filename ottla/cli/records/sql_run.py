@@ -5,8 +5,6 @@ when it is complete. What went into a pipe cannot be taken back, so the first ro
 while, and a later restart is an error.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

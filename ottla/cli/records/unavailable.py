@@ -1,7 +1,5 @@
 """Tracks the partitions that ``ottla consume`` cannot read, and reports them on standard error."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Final

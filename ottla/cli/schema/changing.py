@@ -1,7 +1,5 @@
 """Implements ``ottla schema register``, ``check``, ``delete``, ``compatibility`` and ``mode``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 

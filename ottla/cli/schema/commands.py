@@ -1,7 +1,5 @@
 """Options and help of ``ottla schema``; ``reading``, ``changing`` and ``copying`` implement it."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final

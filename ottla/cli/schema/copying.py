@@ -1,7 +1,5 @@
 """Implements ``ottla schema copy``."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Reads a schema from a file, as editors save it."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Implements ``ottla schema list``, ``show`` and ``diff``."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -7,8 +7,6 @@ is stored with the data, because a later run without it could not read the archi
 retention is never changed.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

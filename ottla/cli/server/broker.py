@@ -4,8 +4,6 @@ For servers and containers, where a service manager supervises the process. On a
 ``ottla up`` does that. :mod:`ottla.cli.server.run_broker` implements the command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

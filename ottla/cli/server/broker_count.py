@@ -1,7 +1,5 @@
 """The number of brokers that ``ottla up`` starts: each broker's event loop uses one core."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

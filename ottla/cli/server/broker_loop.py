@@ -6,8 +6,6 @@ blocks the thread at about 280 bytes, until three quarters are read. Those 200 i
 seconds, in which the broker receives nothing from its peers, although its loop is responsive.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from functools import partial

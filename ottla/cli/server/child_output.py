@@ -9,8 +9,6 @@ event, or else something unexpected, such as a crash.
 Write errors are ignored, so the children keep running if the stream's reader exits.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

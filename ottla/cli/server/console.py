@@ -1,7 +1,5 @@
 """Serves the console on a broker's HTTP port, unless that would bypass access restrictions."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from functools import partial

@@ -4,8 +4,6 @@ The console is a client that reads all topics and groups, searches records and r
 broker's interpreter, each of these would delay producers.
 """
 
-from __future__ import annotations
-
 import pickle
 import sys
 from typing import TYPE_CHECKING, Final

@@ -12,8 +12,6 @@ When standard input closes, the client has exited, and all brokers are killed. I
 killed, the kernel kills them.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import json

@@ -8,8 +8,6 @@ called by :mod:`ottla.cli.server.fork_server`.
 Linux only: macOS does not support forking a process that has loaded its frameworks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -5,8 +5,6 @@ same environment, file and flags, or the command line of the broker's process, w
 container settings that the environment lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

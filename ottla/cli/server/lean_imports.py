@@ -1,7 +1,5 @@
 """Prepares a process for a broker, by settings that must precede its imports."""
 
-from __future__ import annotations
-
 import gc
 import os
 import re

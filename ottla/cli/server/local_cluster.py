@@ -4,8 +4,6 @@ The brokers are ``ottla broker`` processes under a :class:`~ottla.cli.server.sup
 On Linux they begin as forks of this process (:mod:`ottla.cli.server.forked_child`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import signal

@@ -10,8 +10,6 @@ Unless the user sets them, ``default.replication.factor`` is 3 and ``min.insync.
 there are enough brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

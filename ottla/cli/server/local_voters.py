@@ -1,7 +1,5 @@
 """The voters of the cluster in the data directories of ``ottla up``, and their settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple

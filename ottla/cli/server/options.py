@@ -3,8 +3,6 @@
 ``ottla broker`` and ``ottla up`` share these options, so both configure a broker in the same way.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Callable, Mapping, Sequence

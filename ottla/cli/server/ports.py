@@ -6,8 +6,6 @@ starts. If another program takes it in between, the user gets gRPC's message.
 Several brokers on one machine use consecutive ports.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Iterable

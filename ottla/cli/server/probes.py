@@ -1,7 +1,5 @@
 """Requests the probes of a broker on this machine."""
 
-from __future__ import annotations
-
 import http.client
 from typing import Final
 

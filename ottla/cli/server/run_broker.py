@@ -8,8 +8,6 @@ A broker under ``ottla up`` also stops when the supervisor closes its standard i
 either that the whole cluster is stopping, or that the supervisor has died.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """``ottla up --secure``: sets up certificates, access control and an administrator."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -4,8 +4,6 @@ The lines of the start follow the greeting. A terminal does not get them if all 
 they would push the greeting off the screen. A start that fails or is slow shows all of them.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from contextlib import suppress

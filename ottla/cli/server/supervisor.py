@@ -22,8 +22,6 @@ If all of them keep failing, the supervisor fails too, so that its service manag
 Children are in a process group each, so that Ctrl-C reaches them through the supervisor alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

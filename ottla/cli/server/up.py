@@ -5,8 +5,6 @@ This module turns the options into settings. Several brokers run as separate pro
 (:mod:`ottla.cli.server.run_broker`).
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

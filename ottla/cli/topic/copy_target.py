@@ -1,7 +1,5 @@
 """Creates the target of ``ottla topic copy``, or checks that an existing one is as requested."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ So an interrupted run loses nothing, and the next one repeats nothing. The group
 transactional id are named after the target's id, so a later run fences an earlier one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing

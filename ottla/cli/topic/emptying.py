@@ -1,7 +1,5 @@
 """Implements ``ottla topic empty``: counts the records, asks, and deletes them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cli.admin_call import with_admin

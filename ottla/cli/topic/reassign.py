@@ -1,7 +1,5 @@
 """Implements ``ottla topic reassign``, and ``ottla topic alter --replication-factor``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from ottla.cli.admin_call import with_admin

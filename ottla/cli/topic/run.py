@@ -1,7 +1,5 @@
 """Implements ``ottla topic``, with one function per subcommand."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime

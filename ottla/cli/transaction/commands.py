@@ -1,7 +1,5 @@
 """Options and help of ``ottla transaction``; :mod:`ottla.cli.transaction.run` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import click

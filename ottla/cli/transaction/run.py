@@ -1,7 +1,5 @@
 """Implements ``ottla transaction``."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Administration of ACLs, users and quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

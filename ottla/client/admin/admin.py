@@ -15,8 +15,6 @@ Transient failures, such as an unavailable broker or a controller change, are re
 report, for example, that the topic already exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from types import TracebackType
 from typing import Self, Unpack

@@ -4,8 +4,6 @@ Only the last record counts. A backup includes this topic, so each record names 
 restored cluster has no backups, whatever the records of its source say.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

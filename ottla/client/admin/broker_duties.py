@@ -1,7 +1,5 @@
 """What the cluster's partitions depend on one broker for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct

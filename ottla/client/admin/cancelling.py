@@ -7,8 +7,6 @@ ones. A purge goes backwards, and so meets the workers once.
 That is slower than the brokers' own purge, which serves all queues whose jobs have no results.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, aclosing, asynccontextmanager, suppress
 from typing import Final

@@ -3,8 +3,6 @@
 These add a note if a user is unknown, and find the stored rules that cannot match.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Asks for the contracts of topics on the connections of an admin client."""
 
-from __future__ import annotations
-
 from ottla.client.admin.session import SessionOwner, session_of
 from ottla.client.contracts import ContractCalls
 

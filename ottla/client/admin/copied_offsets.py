@@ -1,7 +1,5 @@
 """Commits a group's offsets in a topic that a restore or a mirror may have just created."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.client.admin.session import AdminSession

@@ -1,7 +1,5 @@
 """Summarizes what the leaders of a copy know of its mirror, for commands, console and doctor."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 from typing import NamedTuple

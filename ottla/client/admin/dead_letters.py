@@ -11,8 +11,6 @@ A letter's headers name the topic that it is resent to. Brokers accept such a le
 client that may write to that topic (:func:`ottla.model.dead_letters.resend_target`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress

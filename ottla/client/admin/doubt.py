@@ -5,8 +5,6 @@ then fails because of the client's own change: what it should delete is gone, an
 create exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -3,8 +3,6 @@
 Each change names the id of the previewed topic, so it never affects a new topic of the same name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 from uuid import UUID

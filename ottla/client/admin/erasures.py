@@ -1,7 +1,5 @@
 """Starts erasures, and asks what still holds their records."""
 
-from __future__ import annotations
-
 import secrets
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Administration of consumer groups."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads the last hour that brokers keep for charts."""
 
-from __future__ import annotations
-
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.session import session_of
 from ottla.v1 import cluster_pb2, groups_pb2

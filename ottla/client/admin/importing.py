@@ -3,8 +3,6 @@
 A topic that the import has created loses the limit. For any other, the import fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ Each partition keeps its order, whatever its timestamps. They decide only betwee
 matters for a key that has records in several: after partitions were added, or with two hashes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Mapping
 from heapq import heappop, heappush
 from typing import Final

@@ -4,8 +4,6 @@ Only JSON is parsed. A body in any other format, such as a pickle, is never deco
 text of the arguments is shown instead. The results are users' text, which a display must escape.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from contextlib import suppress

@@ -5,8 +5,6 @@ warning. Cancelling must work without rights on the results, and on a full disk,
 meant to free.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -4,8 +4,6 @@ Leaders name the offsets of unfinished jobs, and the records are read like any o
 filters here, and examines a bounded number of jobs per page.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Sends requests about jobs to the broker that has them, through changes of leader."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from ottla.client.admin.session import AdminSession, Method

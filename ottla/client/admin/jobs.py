@@ -1,7 +1,5 @@
 """Lists and controls the single jobs of a queue."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds an example of a topic's keys, which shows how its writers spell them."""
 
-from __future__ import annotations
-
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import read_pieces

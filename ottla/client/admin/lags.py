@@ -8,8 +8,6 @@ records count, because it may be stuck at the first one.
 A group or a partition that is unavailable affects only its own row.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple

@@ -8,8 +8,6 @@ that got the same offsets after an unclean election. Committed offsets would not
 expire.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple, Self

@@ -1,7 +1,5 @@
 """Reads the settings of listed topics or brokers, of which any may be gone by now."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

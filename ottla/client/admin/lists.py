@@ -4,8 +4,6 @@ Each broker lists only what it coordinates, and names those partitions of the co
 While one of them moves or has no leader, no broker names it, and all are asked again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

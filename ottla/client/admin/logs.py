@@ -7,8 +7,6 @@ short time.
 Leaders do the counting (``ottla.storage.log.counting``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, Self

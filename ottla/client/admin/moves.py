@@ -1,7 +1,5 @@
 """Replica moves that the controller carries out: drains, rebalances and replication factors."""
 
-from __future__ import annotations
-
 from ottla.client.admin.session import SessionOwner
 from ottla.common.grpc.mapping import message_of
 from ottla.common.grpc.moves import moves_in

@@ -4,8 +4,6 @@ An offset is written ``17`` in partition 0 and ``2:17`` in partition 2. A range 
 ``2:3-9``, and includes both ends.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Self

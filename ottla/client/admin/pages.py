@@ -4,8 +4,6 @@ Every item gets a result or an error, so that a caller can say what it has not s
 fails affects only its own items.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Fetches whole batches with an admin client, which unlike a consumer is already connected."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 

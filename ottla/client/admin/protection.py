@@ -4,8 +4,6 @@ Brokers enforce :mod:`ottla.common.config.protection`. But an operation that fir
 deletes a group must not fail halfway, and a question is pointless if its answer is rejected.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ottla.client.admin.queue_creation import own_configs

@@ -1,7 +1,5 @@
 """Purges a queue: of all its jobs, or of those that a preview has counted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

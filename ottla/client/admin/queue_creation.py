@@ -9,8 +9,6 @@ The topic comes last: a broker that knows the topic then also knows that the gro
 first record.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping

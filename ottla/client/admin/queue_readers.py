@@ -1,7 +1,5 @@
 """Finds the other groups that read a queue's topics, to warn before a change affects them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 

@@ -3,8 +3,6 @@
 In a plain topic they do, so a user who sets one may expect jobs to expire.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.client.admin.share_groups import ShareGroupAdmin

@@ -5,8 +5,6 @@ share group is shown in the same way, but its topics do not belong to it. What t
 see, or what is unavailable, is left out of a description and does not fail it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Administration of queues, and of the share groups that Kafka's clients create."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Fetches the batches of one partition without copying them, for backups and tables."""
 
-from __future__ import annotations
-
 from ottla.client.addresses import Address
 from ottla.client.admin.session import AdminSession
 from ottla.client.routing import omitted

@@ -13,8 +13,6 @@ repeated command performs all three again:
    local state, whenever and wherever it starts.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

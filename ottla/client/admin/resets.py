@@ -3,8 +3,6 @@
 A plan covers every selected partition or fails: a partial reset would be easy to overlook.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 from uuid import UUID

@@ -5,8 +5,6 @@ and need no setting. The rack tells apart machines that are reached through one 
 balancer.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Requests about a share group's progress, to its coordinator and to the leaders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

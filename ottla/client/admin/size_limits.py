@@ -3,8 +3,6 @@
 Each partition has an equal share of the limit, so the fullest one decides.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

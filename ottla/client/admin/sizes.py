@@ -3,8 +3,6 @@
 Any broker knows a partition's leader, but only the leader knows its size and offsets.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds out whether a fenced broker has a stalled disk or too much work. Only that broker knows."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -7,8 +7,6 @@ any other group.
 An application is recognized by the names of its internal topics.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import NamedTuple
 

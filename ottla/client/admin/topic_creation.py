@@ -1,7 +1,5 @@
 """Creates a topic that a client needs for itself, with the configuration that it depends on."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Administration of topics, their partitions, and the settings of any resource."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 from uuid import UUID

@@ -1,7 +1,5 @@
 """Administration of transactions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ whose removal would allow more are kept: those that deny, and all where a resour
 open to everybody.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Changes of the voters of the metadata quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ottla.client.admin.cluster import ClusterAdmin

@@ -18,8 +18,6 @@ if another module has imported ``grpc``, the first client is a blocking ``Produc
 and no ``Consumer`` or ``Worker`` exists yet.
 """
 
-from __future__ import annotations
-
 from ottla.client.blocking.admin import Admin
 from ottla.client.blocking.consumer import Consumer, RebalanceListener
 from ottla.client.blocking.keys import Keys

@@ -1,7 +1,5 @@
 """The admin client for programs without an event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Unpack
 

@@ -1,7 +1,5 @@
 """What the blocking clients have in common: starting, stopping, and calling the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from types import TracebackType

@@ -6,8 +6,6 @@ behave as if records crossed one by one
 (:class:`~ottla.client.consumer.delivered.DeliveredToThread`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ requests run on a loop, which the callers drive (:mod:`ottla.client.sockets`). S
 and no grpcio, and the client works under gevent and uWSGI, and on both sides of a fork.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from functools import partial, wraps

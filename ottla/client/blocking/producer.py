@@ -5,8 +5,6 @@ leaves the rest to the event loop's thread. So it costs little more than the asy
 Where a server allows no such thread, ``send`` also waits for the record's outcome.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress

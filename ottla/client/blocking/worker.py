@@ -5,8 +5,6 @@ def send_email(email: Email) -> None: ...
 Worker("emails", send_email, slots=8).run()
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 from collections.abc import Callable, Iterable

@@ -12,8 +12,6 @@ partitions and resume at the group's committed offsets; see :mod:`ottla.client.c
 Records are fetched ahead, up to ``prefetch_bytes``; see :mod:`ottla.client.consumer.fetcher`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Generator, Iterable, Mapping

@@ -8,8 +8,6 @@ An application in another thread receives records in lists, and the ones that it
 *wait* there. :class:`DeliveredToThread` both queues and tracks those records.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """Attaches the raw record to the exception of a deserializer."""
 
-from __future__ import annotations
-
 from types import TracebackType
 from typing import Self
 

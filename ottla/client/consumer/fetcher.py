@@ -28,8 +28,6 @@ could take forever.
 No task fails silently: if one ends unexpectedly, the next call to the consumer raises.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -23,8 +23,6 @@ subscribes later, retries indefinitely, even after authentication and authorizat
 because the group will reassign them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

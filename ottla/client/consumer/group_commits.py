@@ -6,8 +6,6 @@ records that are certainly processed (:mod:`ottla.client.consumer.delivered`), a
 a position that the application has sought back to.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence

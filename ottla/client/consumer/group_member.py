@@ -6,8 +6,6 @@ partitions, takes new ones, and reports what it then owns. A report also request
 so whenever a response may have been lost, the next heartbeat is a report.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple

@@ -14,8 +14,6 @@ that the records that replaced the lost ones are not skipped. The policy ``none`
 A topic that was deleted and created again counts as truncated to its start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -5,8 +5,6 @@ the log was truncated below it (KIP-320). Prefetched batches do not count: after
 may have the offsets of other records that the application is still processing.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 EPOCHS_MAX: Final = 16

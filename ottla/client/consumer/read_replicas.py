@@ -14,8 +14,6 @@ avoids it for a while and reads from the leader, even if the leader keeps naming
 No clock and no network: times are milliseconds of the caller's clock.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ A call always runs to completion, even if the member is removed from its group m
 next call waits for it. Only stopping the consumer has a timeout.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """The values that a consumer returns."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ottla.client.record_types import Generic, Key, Value

@@ -6,8 +6,6 @@ however many partitions it affects, and again every ``REPEAT_MS`` while it lasts
 clears before the application asks for records is not raised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The state of a running consumer."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -4,8 +4,6 @@ It is not a member, so the coordinator accepts its commits only while the group 
 member, it begins at the committed offsets, and commits processed records automatically.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence

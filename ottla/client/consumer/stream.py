@@ -12,8 +12,6 @@ A silent stream may be idle, or its broker may hang. To tell which, the client m
 the same connection; while that gets no response, it asks other brokers for the current leaders.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from itertools import islice

@@ -1,7 +1,5 @@
 """The fetcher of a consumer with tracing. It is a separate class so that others pay nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ottla.client.connections import Connections

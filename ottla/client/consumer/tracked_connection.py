@@ -8,8 +8,6 @@ things keep that from happening to a live member:
 * Heartbeats are more frequent than the coordinator's wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -6,8 +6,6 @@ block that ends normally must have chosen, and raises otherwise. Any other endin
 whose own error must not be replaced, and is logged.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from typing import Final

@@ -6,8 +6,6 @@ pass it. If either fails, the application gets the error, and the next call retr
 between repeats the copy.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks the arguments of ``Keys`` for the mistakes that would silently do something else."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final

@@ -14,8 +14,6 @@ offset raises :exc:`TopicReplacedError` unless the topic has the call's ``incarn
 that is the first one that the object has seen.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace

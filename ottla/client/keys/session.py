@@ -7,8 +7,6 @@ The transport is :mod:`ottla.client.sockets`. Most calls have a small message of
 grpcio would pass through two threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from collections.abc import Mapping, Sequence

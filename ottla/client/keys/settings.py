@@ -1,7 +1,5 @@
 """The settings of :class:`~ottla.client.Keys`: a producer's and a consumer's for conversion."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from typing import Any
 

@@ -8,8 +8,6 @@ Nothing is written before the broker has confirmed the stream. So a call that fa
 stream's own error was never sent; any other without a reply fails with :exc:`RequestTimedOutError`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from typing import Any, Final

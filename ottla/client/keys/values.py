@@ -1,7 +1,5 @@
 """The values that :class:`~ottla.client.Keys` takes and returns."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import Final

@@ -11,8 +11,6 @@ recognises a duplicate by its first *and* last sequence number. Until one part i
 of order" may therefore mean that the whole batch is already in the log: the parts are *in doubt*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.client.producer.delivery import Appended, Parts, ProducerBatch, SplitOutcome

@@ -7,8 +7,6 @@ The other types come from each value, because an annotation does not say whether
 A field that a class serializes in its own way is not declared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal

@@ -12,8 +12,6 @@ Batches are filled on the application's thread and completed on the event loop's
 client these are the same thread; in the blocking one, the accumulator's lock synchronises them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections.abc import Callable, Generator, Sequence

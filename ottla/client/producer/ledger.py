@@ -8,8 +8,6 @@ Handles are checked on any thread, and a signal handler may interrupt that. So t
 each change is one operation on a dictionary or a set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 

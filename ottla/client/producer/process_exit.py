@@ -5,8 +5,6 @@ code of the application is left to raise in. The error is then printed, and the 
 status 120, as Python does when it cannot flush its own buffers.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import sys

@@ -23,8 +23,6 @@ With a ``transactional_id``, records in several partitions are committed atomica
 :mod:`ottla.client.producer.accumulator` and :mod:`ottla.client.producer.sender` do the rest.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping

@@ -4,8 +4,6 @@ Requests for all topics share batches, and one invalid record fails its batch. S
 checked here first, with the broker's own rules.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from datetime import datetime, timedelta

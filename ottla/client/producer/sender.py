@@ -18,8 +18,6 @@ No task fails silently: if one ends unexpectedly, the producer and all pending r
 next call raises.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -7,8 +7,6 @@ A missing topic is created only while a caller or a record waits for it. A topic
 for ``metadata_max_age_ms`` is unloaded, and the next ``send`` asks for its partitions again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from contextlib import suppress

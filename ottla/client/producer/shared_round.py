@@ -8,8 +8,6 @@ That wait is no longer than the response took, and a request is awaited only onc
 faster brokers do not wait, so a slow broker delays the records for others only a little.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection, Sequence

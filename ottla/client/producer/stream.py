@@ -16,8 +16,6 @@ do not wait, so bulk data is pipelined. The streams of a producer align their ro
 (:mod:`ottla.client.producer.shared_round`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator

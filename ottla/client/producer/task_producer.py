@@ -1,7 +1,5 @@
 """The producer of Celery's and Django's tasks, which also creates their queues."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext, suppress

@@ -17,8 +17,6 @@ own epoch (KIP-890). That epoch fences any batches of an aborted transaction tha
 flight.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping

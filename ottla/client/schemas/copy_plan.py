@@ -5,8 +5,6 @@ interrupted one ended. Records carry ids: if an id or a version has another sche
 that is a conflict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter

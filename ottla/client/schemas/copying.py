@@ -5,8 +5,6 @@ subjects that are being written have it, and they get their final mode even if t
 cancelled. If the process is killed, the next plan finds those subjects.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable

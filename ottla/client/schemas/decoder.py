@@ -7,8 +7,6 @@ timestamp claims another id. Such data has a fixed length. So after a number of 
 of one length, further ids in data of that length are not looked up for a while.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ default becomes the field's, and in JSON Schema objects allow no additional prop
 named after their classes, without the module, so moving a class does not change its schema.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The errors of :class:`~ottla.client.SchemaRegistry`."""
 
-from __future__ import annotations
-
 from ottla.model.errors import OttlaError
 
 

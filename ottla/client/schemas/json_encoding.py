@@ -1,7 +1,5 @@
 """Encodes keys and values that are given as JSON by a registered schema."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

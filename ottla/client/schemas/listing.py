@@ -3,8 +3,6 @@
 Only requests that every registry serves are required, so most lists take one request per row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final

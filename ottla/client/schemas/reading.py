@@ -10,8 +10,6 @@ Reading never waits. It raises :exc:`SchemaPendingError`; the caller awaits
 makes a record undecodable: an outage, a denied request or a missing library fails ``load`` instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

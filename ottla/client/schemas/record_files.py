@@ -5,8 +5,6 @@ row, and every field a column: the header of a CSV file is known last. So rows w
 a spool: memory for the console's download, and a temporary file for ``ottla consume --output``.
 """
 
-from __future__ import annotations
-
 import base64
 import struct
 from collections.abc import Iterator, Sequence

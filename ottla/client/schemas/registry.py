@@ -10,8 +10,6 @@ The cluster's credentials go only to the URLs that its brokers advertise. A clie
 URL uses only the credentials that it is given with it, and reads no profile.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

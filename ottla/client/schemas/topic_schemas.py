@@ -5,8 +5,6 @@ keys have, and only its first ones get the latest of ``TOPIC-key``. The brokers 
 themselves, so a writer needs no access to the cluster's registry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -11,8 +11,6 @@ URLs that a cluster has advertised must lead to that cluster (:mod:`ottla.model.
 Each request names it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import ssl

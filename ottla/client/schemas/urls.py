@@ -1,7 +1,5 @@
 """Parses the URLs of a schema registry, and keeps their passwords out of messages."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Loads the other versions of a writer's schema, for a reader whose class differs from it."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import Final

@@ -8,8 +8,6 @@ that, encoding needs no request. A latest version is fetched again when a value 
 Keys always keep the schema that the topic's keys have, because its id is part of their bytes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import AsyncIterator, Callable, Mapping

@@ -35,8 +35,6 @@ timeout. It frees the seat in either state. In *running* it may have left a call
 the loop is no longer :attr:`~CallerLoop.is_intact`.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import contextvars

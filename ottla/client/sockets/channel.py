@@ -8,8 +8,6 @@ gets the current TLS files. A connection to another cluster takes no more calls,
 name is resolved again. A call that fails raises :exc:`~ottla.client.rpc.StatusError`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import math

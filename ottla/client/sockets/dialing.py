@@ -1,7 +1,5 @@
 """Opens TCP connections, directly or through an HTTP proxy, and keeps them from forked children."""
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import os

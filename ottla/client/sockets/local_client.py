@@ -6,8 +6,6 @@ the exception goes to the caller, and later calls get a new client with a new pr
 the child of a fork.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import threading

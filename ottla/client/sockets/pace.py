@@ -5,8 +5,6 @@ behind those for longer than client and broker tolerate. On a fast link, the all
 every round trip, which is faster than TCP's own start.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.limits import KIB, MIB

@@ -3,8 +3,6 @@
 The rules are those of gRPC's documents PROTOCOL-HTTP2 and http-grpc-status-mapping.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from contextlib import suppress

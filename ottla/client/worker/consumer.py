@@ -8,8 +8,6 @@ its lock still counts against the capacity until it is settled; its record is de
 After :meth:`ShareConsumer.start`, every error is retried, and logged if it persists.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

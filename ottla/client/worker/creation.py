@@ -1,7 +1,5 @@
 """Creates a worker's queue, and notices when the cluster has lost it."""
 
-from __future__ import annotations
-
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.queue_creation import (
     DENIED,

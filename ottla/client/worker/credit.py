@@ -6,8 +6,6 @@ starved and no record is locked needlessly. If they send nothing, every stream g
 because any leader may have the next record. If several then send one, the surplus is returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """One delivery of a record to a share consumer, and the ways in which it can end."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 

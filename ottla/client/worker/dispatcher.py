@@ -1,7 +1,5 @@
 """A started worker: passes deliveries to the slots, and their outcomes to the share consumer."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

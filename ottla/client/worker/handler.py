@@ -10,8 +10,6 @@
 | cannot get the schema yet   | returned without being called, which uses no attempt       |
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """What a job's function can learn about its job, and how it ends the attempt early."""
 
-from __future__ import annotations
-
 import math
 from datetime import timedelta
 from typing import NoReturn

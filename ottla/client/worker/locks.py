@@ -12,8 +12,6 @@ leader, its deliveries move to that leader's stream, which *reclaims* them: it r
 repeats the unconfirmed outcomes, stating which record and attempt each refers to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 

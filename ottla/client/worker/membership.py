@@ -5,8 +5,6 @@ again and keeps its id, after a check that its queue still exists. The membershi
 visible to operators, and prevents a reset of the group's offsets while it runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

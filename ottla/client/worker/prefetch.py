@@ -8,8 +8,6 @@ grows by one with each finished job, so a single quick job does not cause a larg
 A state machine without clock or network.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.limits import MIB

@@ -1,7 +1,5 @@
 """Logs the errors that a running worker retries, without repeating them at every retry."""
 
-from __future__ import annotations
-
 import logging
 from typing import Final
 

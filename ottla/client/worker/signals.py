@@ -4,8 +4,6 @@ The handlers are installed while at least one worker asks for them, and only fro
 because Python allows no other. The previous handlers are restored afterwards.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

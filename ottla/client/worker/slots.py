@@ -4,8 +4,6 @@ Jobs wait in one queue and start in the order of their arrival. Threads take the
 and report results in bulk, because waking the event loop costs more than a short job.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import threading

@@ -4,8 +4,6 @@ Everything that comes up while a message is being written travels in the next on
 its locks automatically. When it ends or loses a partition, its owner takes the deliveries.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -8,8 +8,6 @@ takes the next job. An interrupted thread is never used again.
 A thread's time in :func:`untimed` does not count.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import ctypes

@@ -11,8 +11,6 @@ partition to a new leader. Renewing needs the GIL, so brokers keep a connected w
 ``blocked_timeout_ms`` more; gRPC responds to their pings without Python.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

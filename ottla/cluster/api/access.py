@@ -4,8 +4,6 @@ A server sets :data:`CALLER` before it handles a request. It is a context variab
 methods need no parameter for it, and tasks inherit their caller.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol

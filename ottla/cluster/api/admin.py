@@ -1,7 +1,5 @@
 """The interfaces and values of the administrative services: settings, and replica placement."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol

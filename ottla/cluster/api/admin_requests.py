@@ -4,8 +4,6 @@ The table has no default. Brokers send their own requests, such as ``FenceBroker
 controller, and others need a permission per topic, so a type that is not listed is rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

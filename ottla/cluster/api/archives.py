@@ -1,7 +1,5 @@
 """What ``ottla archive`` needs from a broker; see ``proto/ottla/v1/archives.proto``."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ottla.model.archive_repair import ArchiveCheck, ArchiveReport, Piece

@@ -1,7 +1,5 @@
 """What backups and restores need from a broker; see ``proto/ottla/v1/backups.proto``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The interface for the contracts of topics; see :mod:`ottla.model.contract`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """A deadline for an operation with several steps."""
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -1,7 +1,5 @@
 """Tells whether a job has been erased, for a worker that was running it at the time."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct, field

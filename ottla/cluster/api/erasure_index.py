@@ -1,7 +1,5 @@
 """Finds the erasures of a partition without reading all that the cluster has ever had."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, KeysView, Sequence
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """What ``ottla erase`` needs from a broker; see ``proto/ottla/v1/erasures.proto``."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

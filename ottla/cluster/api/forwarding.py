@@ -4,8 +4,6 @@ It is implemented in :mod:`ottla.cluster.serving.forwarding`. Appends have the b
 so a caller that acts for a client checks that client's rights first.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Protocol
 

@@ -12,8 +12,6 @@ retry. Closing it wakes streams and long polls, so that they end cleanly instead
 So does suspending it, which a broker in a cluster does while its disk is stalled.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from enum import Enum

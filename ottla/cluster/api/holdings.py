@@ -4,8 +4,6 @@ Each part that stores records is a *source* of holdings. A source reports what i
 whether or not a matching record is really there.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Lists and changes single jobs: a share group's unfinished records, and scheduled records."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

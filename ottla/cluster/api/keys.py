@@ -5,8 +5,6 @@ the :class:`KeyLeader` of each partition. Every key is linearizable on its own; 
 keys is not a snapshot. Both are implemented in :mod:`ottla.cluster.serving.keys`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 

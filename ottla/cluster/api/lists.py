@@ -1,7 +1,5 @@
 """One broker's part of a list of groups or transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ An image is immutable, so a reader may keep it across an ``await``. The cache al
 with a deadline, for an image that satisfies a condition.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -5,8 +5,6 @@ It is implemented in :mod:`ottla.cluster.serving.publish`. The caller is
 request. A request succeeds or fails as a whole, but a failed one may be committed in part.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Errors in a request's list of partitions, which both the services and the protocols detect."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

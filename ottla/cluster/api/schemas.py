@@ -9,8 +9,6 @@ Methods raise :exc:`~ottla.model.registry.RegistryError`, the errors of
 subject, ``None`` means the registry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 from uuid import UUID

@@ -14,8 +14,6 @@ Two kinds of failure
 Sizes are bytes, times are milliseconds, end offsets are exclusive.
 """
 
-from __future__ import annotations
-
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,

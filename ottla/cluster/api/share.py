@@ -4,8 +4,6 @@ Kafka's ShareFetch and ShareAcknowledge, and gRPC's Consume, all use a :class:`S
 follow the conventions of :mod:`ottla.cluster.api.services`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The interface through which a partition's leader reaches the stored state of share groups."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

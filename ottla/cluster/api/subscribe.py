@@ -8,8 +8,6 @@ server with a stream uses :meth:`SubscribeService.subscribe`. One with single re
 Positions and acknowledgement ids are opaque text that is safe in a URL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Protocol

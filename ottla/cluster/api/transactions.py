@@ -7,8 +7,6 @@ consumers wait for that marker, and it makes the transaction's offset commits ta
 A failed part of a request is a result, as in :mod:`ottla.cluster.api.services`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """The state of the broker's disk, which the controller must learn of."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ottla.model.errors import DiskStalledError, StorageError

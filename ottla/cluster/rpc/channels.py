@@ -10,8 +10,6 @@ changed. It also does so after a certificate renewal, because a channel keeps it
 certificate.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable

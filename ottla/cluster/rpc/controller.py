@@ -5,8 +5,6 @@ lost. Non-idempotent requests depend on that difference, so the caller connects 
 an established connection; any later failure may have taken effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -7,8 +7,6 @@ Only brokers may call it (:mod:`ottla.cluster.rpc.guard`). With mutual TLS, a br
 for itself: its requests and its session must come with its own certificate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Final

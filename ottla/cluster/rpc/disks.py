@@ -1,7 +1,5 @@
 """``ottla.v1.Disks``, both ends: the controller measures the disks and replicas of brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final
 

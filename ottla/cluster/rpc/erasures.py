@@ -1,7 +1,5 @@
 """``ottla.v1.ErasurePeers``, both ends: how far an erasure reaches, and what still holds it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 

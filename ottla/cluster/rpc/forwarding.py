@@ -4,8 +4,6 @@ A stream is opened for its first run, and closed when it has been idle for a whi
 its runs fail with a transient error, and the next run opens another.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """``ottla.v1.Lags``, both ends: a coordinator requests lags in partitions that it does not host."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 from uuid import UUID

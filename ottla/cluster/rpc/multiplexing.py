@@ -7,8 +7,6 @@ stream ends, all calls that still wait fail with the first reason.
 Subclasses define the format of the messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable

@@ -1,7 +1,5 @@
 """``ottla.v1.Probes``, both ends: a round trip between two brokers, and a broker's standing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ gRPC reports the end of a call in many ways, which are reduced to three here: th
 stream, an invalid frame, and a network failure.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Final, cast
 

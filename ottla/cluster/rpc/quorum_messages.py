@@ -5,8 +5,6 @@ inconsistent, has a negative number, or has an unknown type raises :exc:`Invalid
 the link ends. Nothing that arrives is executed or unpickled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, assert_never
 

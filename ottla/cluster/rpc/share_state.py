@@ -1,7 +1,5 @@
 """``ottla.v1.ShareStates``, both ends: a leader reads and writes state at a group's coordinator."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Protocol
 from uuid import UUID

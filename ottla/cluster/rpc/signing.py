@@ -4,8 +4,6 @@ A wrapper is used instead of a gRPC interceptor, which would pass each message o
 a queue and a task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final

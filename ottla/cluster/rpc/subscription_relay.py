@@ -3,8 +3,6 @@
 A stream ends when either broker sees the other fenced, so no call waits for a broker that hangs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from functools import cache

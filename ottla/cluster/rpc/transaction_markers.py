@@ -5,8 +5,6 @@ a transaction. Marker requests are numbered (:mod:`ottla.cluster.rpc.transaction
 so a coordinator must have at most one in flight to each leader.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Collection, Sequence
 from typing import Final

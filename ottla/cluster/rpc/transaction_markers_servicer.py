@@ -6,8 +6,6 @@ are numbered, and one that arrives after a later one is rejected. For the other 
 :mod:`ottla.cluster.coordination.transactions.transaction_markers`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import grpc

@@ -1,7 +1,5 @@
 """Converts messages about transactions between brokers to and from values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from uuid import UUID

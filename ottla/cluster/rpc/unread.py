@@ -1,7 +1,5 @@
 """``ottla.v1.UnreadRecords``, both ends: a leader asks what other groups have not read."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 An IPv6 address is written in brackets, because it contains colons: ``[::1]:7092``.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Distinguishes the topic settings that the controller adds from those that a user has set."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

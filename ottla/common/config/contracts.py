@@ -1,7 +1,5 @@
 """Derives a topic's contract from its settings and its subjects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.common.config.topic_setting import split_list

@@ -1,7 +1,5 @@
 """The part of a setting's declaration that has peers confirm it; see :mod:`.keeping`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

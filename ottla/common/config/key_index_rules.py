@@ -5,8 +5,6 @@ stores :data:`OWN_DEFAULTS` for those that are not specified. So no default of t
 broker's file can change it, neither here nor in a cluster that it is restored to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

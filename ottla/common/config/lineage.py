@@ -8,8 +8,6 @@ The value has one word for each source, oldest first: ``CLUSTER/TOPIC_ID/NAME:EN
 end offset for each partition. The word ``unknown`` stands for sources that were not recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Final, NamedTuple, Self

@@ -8,8 +8,6 @@ one. So each log has the mirror's batches first, and the producers' after them, 
 broker learns of the promotion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

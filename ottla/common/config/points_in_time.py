@@ -6,8 +6,6 @@ since 1970 are its plausible reading. Every function raises :exc:`ValueError` wi
 the user.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo

@@ -6,8 +6,6 @@ and purges. A topic whose restore is incomplete is not protected yet, because th
 and deletes it after a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Final

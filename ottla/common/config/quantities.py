@@ -4,8 +4,6 @@ Text with two plausible readings, such as ``1,5``, ``1.000`` or ``10M``, is reje
 raises :exc:`ValueError` with a sentence for the user.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from typing import Final

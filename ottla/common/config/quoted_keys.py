@@ -5,8 +5,6 @@ two forms are different keys, in different partitions. So the client refuses suc
 that may have the old form: one with the mark ``quoted.keys``, or any in a backup below the level.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.common.config.topic_settings import MIRROR_SOURCE, QUOTED_KEYS, is_being_restored

@@ -1,7 +1,5 @@
 """A topic's settings as typed values; :mod:`ottla.common.config.topic_settings` has their table."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ Nothing is guessed, because most bytes are valid in every code page, and mean ot
 Text has no zero bytes. Otherwise UTF-16 without a mark would pass as UTF-8, and so would archives.
 """
 
-from __future__ import annotations
-
 import codecs
 from typing import Final
 

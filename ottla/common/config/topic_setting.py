@@ -1,7 +1,5 @@
 """One row of the table of topic settings: its key, allowed values, default and description."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import Enum

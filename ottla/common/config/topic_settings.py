@@ -16,8 +16,6 @@ An invalid value raises :exc:`~ottla.model.errors.InvalidConfigError` with the k
 the allowed values.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Ottla's directories in a user's home, by the XDG Base Directory Specification."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, Literal

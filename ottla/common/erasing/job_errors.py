@@ -7,8 +7,6 @@ partitions, and the leaders of the erased ones those whose jobs still exist
 exist, and keeps their errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import accumulate, pairwise
 from typing import Final

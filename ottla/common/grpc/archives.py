@@ -1,7 +1,5 @@
 """Converts the messages of ``ottla.v1.Archives``, for its server and its client."""
 
-from __future__ import annotations
-
 from ottla.model.archive_repair import ALL_OFFSETS, ArchiveCheck, ArchiveFault, ArchiveReport, Piece
 from ottla.v1.archives_pb2 import (
     ArchivedOffsets,

@@ -1,7 +1,5 @@
 """Converts a topic's contract and its schemas to and from their messages."""
 
-from __future__ import annotations
-
 from ottla.common.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
 from ottla.common.schemas.writer_schema import WriterSchema
 from ottla.model.contract import Contract

@@ -9,8 +9,6 @@ caller gets only that number. Such an exception affects one request and says not
 of the log, whose invariants are assertions that stop the broker.
 """
 
-from __future__ import annotations
-
 import logging
 import uuid
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, cast

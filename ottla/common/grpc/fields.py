@@ -1,7 +1,5 @@
 """Protobuf's encoding of a field, for messages whose batches bypass protobuf."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.wire.malformed import MalformedError

@@ -1,7 +1,5 @@
 """Puts a step in front of a method of a gRPC server, whatever its kind."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Converts the messages of ``keys.proto`` that both clients and brokers read and write."""
 
-from __future__ import annotations
-
 from ottla.model.errors import InvalidRequestError
 from ottla.model.keys import ABSENT, shown_key
 from ottla.v1.keys_pb2 import KeyVersion

@@ -24,8 +24,6 @@ The conversion between two types is determined once, on first use. mypy does not
 Produce, Fetch, acknowledgements and metadata refreshes do not use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum
 from functools import cache

@@ -1,7 +1,5 @@
 """Reads move goals and their progress from messages, for the server and the client."""
 
-from __future__ import annotations
-
 from ottla.common.grpc.mapping import value_of
 from ottla.model.errors import InvalidRequestError
 from ottla.model.moves import (

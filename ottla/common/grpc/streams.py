@@ -5,8 +5,6 @@ client waits until the connection closes. So :func:`send_whole` finishes a write
 when the task that writes is cancelled, unless the client has ceased to read.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The flow control of grpcio's channels and servers."""
 
-from __future__ import annotations
-
 
 def fixed_window(size_bytes: int) -> list[tuple[str, int]]:
     """Return the options that let a peer send this much of a call ahead of its reader.

@@ -4,8 +4,6 @@ Those of ``prometheus_client`` take a lock and four calls per increment, and a b
 increments. These are changed only on the event loop, so they need neither.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import Any

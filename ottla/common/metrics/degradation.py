@@ -1,7 +1,5 @@
 """A broker's delays, and demotions, as gauges."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.common.metrics.metric import Metric, single

@@ -1,7 +1,5 @@
 """The metrics of share groups in the partitions that this broker leads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

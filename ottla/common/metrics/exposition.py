@@ -6,8 +6,6 @@ This module is imported at the first scrape, because that library also imports a
 client, which would cost nearly 3 MB in a broker that is never scraped.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from io import BytesIO

@@ -3,8 +3,6 @@
 The history is kept in memory, has a fixed size, and starts empty after a restart.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, NamedTuple

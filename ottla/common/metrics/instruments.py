@@ -4,8 +4,6 @@ Services hold an :class:`Instruments` and know nothing of Prometheus. Each parti
 :class:`TopicInstruments` of its topic, so an append costs a few increments and no lookup.
 """
 
-from __future__ import annotations
-
 from ottla.common.metrics.counters import CounterSeries, HistogramSeries
 from ottla.common.metrics.registry import OK, BrokerMetrics
 

@@ -9,8 +9,6 @@ it surprisingly busy. More load only makes those rounds larger. Their share of t
 estimated by counting them against the live turns.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import defaultdict, deque

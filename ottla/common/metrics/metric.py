@@ -1,7 +1,5 @@
 """A metric at a scrape. Its series are computed while the page is written, a few per turn."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct

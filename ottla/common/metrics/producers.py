@@ -3,8 +3,6 @@
 Evictions and clients are counted in periods, of which the current and the previous one are kept.
 """
 
-from __future__ import annotations
-
 from collections import Counter as Tally
 from collections import defaultdict
 from heapq import nlargest

@@ -11,8 +11,6 @@ Names end with their unit, in base units (seconds, bytes), as Prometheus asks fo
 counted by topic; only states, which exist per partition anyway, are exported by partition.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The state of a broker at the moment of a scrape, independent of Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

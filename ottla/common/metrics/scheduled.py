@@ -1,7 +1,5 @@
 """The metrics of scheduled records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.common.metrics.metric import Metric, single

@@ -1,7 +1,5 @@
 """The sampled state of a broker as gauges."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from typing import Final

@@ -4,8 +4,6 @@ Series that differ only in such names become one, under the same metric, so that
 dashboards work as before: they say that a group is behind, and not which one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import compress
 from typing import Final

@@ -1,7 +1,5 @@
 """The columns that a record declares, in a header or by its schema."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final

@@ -20,8 +20,6 @@ must make a new checksum, as :func:`with_log_append_time` does.
 Nothing here reads past the header; :mod:`ottla.common.record.records` does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum
 from struct import Struct

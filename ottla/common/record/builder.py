@@ -10,8 +10,6 @@ collected in a list by reference, and joined once at the end. Unusual records (h
 value, a timestamp before the first or long after it, large numbers) take the general path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@
 It is compacted, and its key is the name of the table's topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """CRC-32C: the checksum of record batches, and of the files that a broker keeps beside them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from fastcrc import crc32

@@ -4,8 +4,6 @@ The choice is one row of CSV with paths, such as ``id, customer.name, tags.0``.
 A cell is the JSON text that the record has, so no number is converted.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -18,8 +18,6 @@ buffer, and a batch that does not fit is rejected. The first buffer has an estim
 second is an anonymous memory map of the maximum size, whose pages are allocated only when written.
 """
 
-from __future__ import annotations
-
 import mmap
 from collections.abc import Callable
 from enum import IntEnum

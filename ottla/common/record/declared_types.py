@@ -13,8 +13,6 @@ Each record has the header, because compaction and retention may remove any othe
 follows a changed table, and survives backups and mirrors.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple

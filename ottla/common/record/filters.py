@@ -8,8 +8,6 @@ numbers as text. A caller that decodes them asks with ``decoding=True``, and pas
 with each record.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

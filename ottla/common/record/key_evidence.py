@@ -1,7 +1,5 @@
 """Recognizes a topic's hash, and the form of its keys, from a sample of its records."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """The partition of a key, by each hash that a topic can have. Clients and brokers share this."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache, partial
 from struct import Struct

@@ -1,7 +1,5 @@
 """Which records a topic with ``key.index=true`` accepts: those that a read by key would find."""
 
-from __future__ import annotations
-
 from ottla.common.record.key_hash import partition_for_key
 from ottla.model.errors import InvalidRecordError
 from ottla.model.keys import KEY_BYTES_MAX

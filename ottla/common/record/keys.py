@@ -11,8 +11,6 @@ digest that is one byte longer than any unhashed key. Equal digests mean equal k
 of a table of keys is bounded by their number.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache

@@ -12,8 +12,6 @@ within the batch; decompression is bounded; and no bytes may be left over. Any v
 iteration with one of two errors, so a damaged batch cannot crash or stall its reader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, NamedTuple, NoReturn

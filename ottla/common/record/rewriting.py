@@ -15,8 +15,6 @@ offsets because the delete horizon had passed (:mod:`ottla.replication.removals`
 delete horizon of 0, which other readers of the format take for one that has passed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ not begin with ``schedule.``, are delivered unchanged. A null value cancels. All
 headers except the key are text.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

@@ -11,8 +11,6 @@ The key includes the target, so a request can only replace or cancel records for
 sender may write to. A tombstone means cancelled or delivered.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from typing import Final

@@ -7,8 +7,6 @@ digits themselves, such as a leading zero, is a *mark*.
 The patterns are valid for Python and for RE2, with which Arrow applies them to whole columns.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -15,8 +15,6 @@ valid. An unclean election after that may have given it to another record. Posit
 stored from early releases have no epochs.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib

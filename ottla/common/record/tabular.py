@@ -1,7 +1,5 @@
 """What all tables of records share: the names of their columns, and the rule for text in CSV."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -8,8 +8,6 @@ People search for what a list of records shows. So letters also match in Latin-1
 colour codes are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

@@ -5,8 +5,6 @@ length of its name, the name, and the length of its value. One search finds the 
 record value that contains these bytes is mistaken for a header, which only costs an extra span.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@
 The batch names the producer. Only brokers write such batches, and consumers do not see them.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

@@ -25,8 +25,6 @@ send arbitrary values, and the leader overwrites it.
 These rules are for clients. What a follower fetches was checked by its leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import Final
 

@@ -10,8 +10,6 @@ lookup tables: :data:`SMALL_ENCODED` and :data:`ONE_BYTE_DECODED`. The functions
 other numbers.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.errors import InvalidRecordError

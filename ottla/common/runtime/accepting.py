@@ -1,7 +1,5 @@
 """Accepts connections as plain sockets, for ports that decide themselves how to speak to each."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

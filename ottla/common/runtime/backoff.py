@@ -4,8 +4,6 @@ With a source of random numbers, a jitter of 20 % keeps those that failed togeth
 together, as in KIP-580. Without one the delays are exact, so a simulation is repeatable.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A drive can take seconds to fail a read, and the kernel tries several times for 
 the page cache. So a block that has failed is remembered, and is not read again for a while.
 """
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

@@ -1,7 +1,5 @@
 """Calls a coroutine function for many items, a few at a time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 

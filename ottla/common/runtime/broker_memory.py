@@ -1,7 +1,5 @@
 """The memory of one broker: its budget, what requests and responses hold, and what it measures."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A cause is recognised by an error code, by phrases in the response's message whe
 causes, or by the HTTP status. The first one that matches applies, so specific ones come first.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

@@ -5,8 +5,6 @@ metadata service, which elsewhere hangs or belongs to someone else. So that need
 ``credentials=machine``. The tables follow obstore's rules, which is why its version is pinned.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

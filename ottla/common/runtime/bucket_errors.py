@@ -4,8 +4,6 @@ Its messages quote requests and responses, which may contain keys, tokens and si
 the HTTP status and the store's error code are taken from them, and the rest is our own text.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, Literal
 

@@ -7,8 +7,6 @@ S3's Object Lock requires a checksum with each upload, and some other stores for
 rejected upload is repeated in the other form, and the form that works is kept.
 """
 
-from __future__ import annotations
-
 import builtins
 import os
 import re

@@ -1,7 +1,5 @@
 """How long a request keeps the event loop busy, without the time in which it waits."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Generator
 from types import coroutine

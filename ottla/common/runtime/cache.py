@@ -9,8 +9,6 @@ with them for days, which looks like a leak. An :class:`ExpiringCache` prevents 
 a :class:`Memo`, for hot paths.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import OrderedDict

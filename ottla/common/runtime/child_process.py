@@ -5,8 +5,6 @@ calls under way, about one child in sixty then crashes before it executes its pr
 :mod:`subprocess` uses ``vfork`` on Linux, which runs no handlers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -5,8 +5,6 @@ time is what people and records carry; it jumps when an operator sets the clock,
 for it.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

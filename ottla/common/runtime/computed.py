@@ -1,7 +1,5 @@
 """A sequence whose items are computed when they are read, so that a reader can take turns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Opens SQLite databases for derived data. The library is imported at its first use."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """A timer for a deadline that is usually postponed, and so is rarely rescheduled."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Keeps the decoding of many records from blocking the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor

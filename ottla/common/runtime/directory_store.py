@@ -5,8 +5,6 @@ lock between its check and its rename, because not every file system has hard li
 are made and removed as objects need them.
 """
 
-from __future__ import annotations
-
 import errno
 import secrets
 import threading

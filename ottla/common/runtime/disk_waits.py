@@ -4,8 +4,6 @@ A system call cannot be given a timeout. Nothing here reads a clock either: an o
 the same :class:`DiskWait` twice knows that the operation made no progress in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path

@@ -5,8 +5,6 @@ addresses. A connection is only shut down, not closed: its owner sees it end, an
 descriptor. Everything here is safe on any thread, and takes time for each descriptor.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Collection, Iterator

@@ -5,8 +5,6 @@ that they take. A client never joins before the position that was served last, s
 no credit. One client's items keep their order.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections import deque

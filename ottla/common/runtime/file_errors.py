@@ -14,8 +14,6 @@ any error of a *sync*   records in the page cache  no later sync reports it
 ======================  =========================  ========================================
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from typing import Final

@@ -30,8 +30,6 @@ All methods may block on the disk unless documented otherwise. Paths are absolut
 relative to the process; a simulated disk treats them as plain keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, Protocol

@@ -5,8 +5,6 @@ broker stops. The event loop then warns that the exception was never retrieved, 
 wrong: the waiting task has ended.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -22,8 +22,6 @@ The C allocator returns only the end of its heap to the kernel. Freed pages in b
 resident, and add up over hours, so they are returned once per minute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

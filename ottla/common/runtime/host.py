@@ -1,7 +1,5 @@
 """Clients also run on systems without Unix's facilities, such as Windows. Brokers do not."""
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

@@ -4,8 +4,6 @@ At ``DEBUG``, the library hpack logs every header block, even with the headers t
 sensitive. Its records are dropped if Ottla is its caller. Other users of hpack are not affected.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 from itertools import islice

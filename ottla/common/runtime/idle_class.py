@@ -6,8 +6,6 @@ of the time, too little even to report that. So the broker watches it from outsi
 leave the class without privileges, so a starved one is replaced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

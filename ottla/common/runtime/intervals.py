@@ -4,8 +4,6 @@ Waking up costs an idle broker more than the work itself, especially in gRPC's t
 heartbeats with different intervals share their wake-ups.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -14,8 +14,6 @@ On many machines ``localhost`` resolves to ``::1`` first, and not every client f
 So hosts are resolved here, and libraries get numeric addresses.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable, Sequence

@@ -23,8 +23,6 @@ ten minutes after the last one with the same key.
 State machines emit nothing; the shell emits events for their effects and errors.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -3,8 +3,6 @@
 They are read from the Linux kernel's in-memory files; on other systems most are unknown.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

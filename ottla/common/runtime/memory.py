@@ -8,8 +8,6 @@ fault for every 4 KiB. Retaining the pages reduces the kernel time of a 300 MB f
 With other C libraries, nothing is changed.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import resource

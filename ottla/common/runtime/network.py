@@ -1,7 +1,5 @@
 """Information about this machine's network."""
 
-from __future__ import annotations
-
 import ipaddress
 from pathlib import Path
 from typing import Final

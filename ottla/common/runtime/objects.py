@@ -11,8 +11,6 @@ event loops, and :class:`BlockingStore` has the same calls for threads and comma
 * An interrupted write may leave an object whose name has a further suffix.
 """
 
-from __future__ import annotations
-
 import builtins
 import re
 from collections.abc import Callable, Sequence

@@ -23,8 +23,6 @@ and a thread that takes a descriptor away checks for writers afterwards, so at l
 other. A reader that loses the race gets a :exc:`ValueError`, and retries with the lock.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

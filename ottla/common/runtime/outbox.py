@@ -1,7 +1,5 @@
 """Collects what a stream of numbered calls writes next, while its previous message is written."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.common.runtime.waiting import wait_for_event

@@ -9,8 +9,6 @@ never log in keep nobody out:
 * A host without a place is preferred, and need not wait for a host that holds most of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable

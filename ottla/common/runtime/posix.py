@@ -12,8 +12,6 @@ It rests on two decisions:
 ``sync=False`` makes every sync a no-op, for clusters whose data is not needed afterwards.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

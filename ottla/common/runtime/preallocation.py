@@ -9,8 +9,6 @@ preallocates again. So it is only counted. After a crash, xfs no longer reclaims
 releases it at startup.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import stat

@@ -7,8 +7,6 @@ uses them first calls :func:`require_private_names`. A test finds uses that are 
 PySyncObj is not listed, because ``ottla.controller.raft`` checks its exact version.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from functools import cache

@@ -6,8 +6,6 @@ that hangs or spins still reaches its timeout. Only Linux shows the difference; 
 counts.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -24,8 +24,6 @@ Rules for callers
 The idea, and the name, are Kafka's.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from enum import Enum

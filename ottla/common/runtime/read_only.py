@@ -3,8 +3,6 @@
 It needs the permission to read only, and cannot change anything by mistake.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

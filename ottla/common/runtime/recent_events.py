@@ -5,8 +5,6 @@ that are known to be harmless, and an exception is reduced to its type and its f
 kept apart from other events, so that routine events do not displace them.
 """
 
-from __future__ import annotations
-
 import json
 import traceback
 from collections import deque

@@ -11,8 +11,6 @@ One waiting request may always proceed, or half-received requests could deadlock
 proceeds only after that one has been served, so the limit is exceeded by at most one request.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Callable

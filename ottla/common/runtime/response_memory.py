@@ -12,8 +12,6 @@ While readers wait for a pool, clients that are too slow to take a response from
 disconnected. A wait has a bound, too, after which the reader gets a retriable error.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -6,8 +6,6 @@ stop. An operation that lacked space or a descriptor had no effect
 unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

@@ -16,8 +16,6 @@ Code that takes no turns never waits: sessions, Raft, rounds and their acknowled
 A task or a connection waits for at most one turn at a time, so their limits bound the queues.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable

@@ -1,7 +1,5 @@
 """Lets the readers of the same records share what the first of them computes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Hashable, Iterator
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Opens the object store at a location. Opening makes no request and starts no thread."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ottla.common.runtime.bucket_store import BucketStore

@@ -4,8 +4,6 @@ The journal removes a prefix such as ``<4>`` from a line, and stores it as the p
 ``journalctl -p warning`` selects by. Terminals, files and pipes get no prefix.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Final
 

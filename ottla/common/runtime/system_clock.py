@@ -1,7 +1,5 @@
 """The machine's clocks."""
 
-from __future__ import annotations
-
 import time
 
 _NANOSECONDS_PER_MILLISECOND = 1_000_000

@@ -13,8 +13,6 @@ A task may end in two good ways: its owner cancels it (:meth:`stop_task`), or it
 * being cancelled without a request, because it awaited something that was cancelled.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Final

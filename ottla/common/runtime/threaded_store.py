@@ -1,7 +1,5 @@
 """Makes a blocking store usable from an event loop, and gives its calls deadlines."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import threading

@@ -11,8 +11,6 @@ is erased, which makes the drive replace the sector, and the write is repeated.
 All functions wait for the disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Waits for an event for a limited time, on the event loop's clock."""
 
-from __future__ import annotations
-
 import asyncio
 
 

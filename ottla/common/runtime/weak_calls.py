@@ -4,8 +4,6 @@ An object that gives one of its methods to a part of itself, such as its timer, 
 cycle. If it has lived for a while, only a full garbage collection would free it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import cast

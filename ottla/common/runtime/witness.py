@@ -12,8 +12,6 @@ crash leaves is true, even an old one. So a statement needs no sync, and a torn 
 Each sector has at most one writing thread.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ or :data:`NOTHING` after the timeout. It gets further items with :meth:`Worker.t
 does not depend on threads, and a simulation can schedule its rounds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import queue
 from collections.abc import Callable, Generator

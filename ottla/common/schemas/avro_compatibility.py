@@ -5,8 +5,6 @@ rules are applied here; tests compare the verdicts. Two rules are stricter than 
 invalid default does not count, and a logical type must not change the meaning of a stored value.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from typing import Final

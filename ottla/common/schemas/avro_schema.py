@@ -10,8 +10,6 @@ So is what only Avro for Java accepts, such as comments, or a type that is used 
 definition. Such a schema is stored in the canonical form, which every library reads.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from typing import Final

@@ -6,8 +6,6 @@ those apart. So the schema now gets a marked fingerprint when it is registered, 
 another id than an earlier release gave it. Only records with an unmarked id get the old reading.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """A cache that is bounded by the size of its schemas."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The worker process in which a broker runs :mod:`ottla.common.schemas.checks`."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.common.schemas import checks

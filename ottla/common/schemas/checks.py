@@ -6,8 +6,6 @@ format's library is imported at its first use.
 
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache

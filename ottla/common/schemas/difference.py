@@ -4,8 +4,6 @@ Avro and JSON Schema are indented first, so white space and escapes make no diff
 shows what was edited; :mod:`ottla.common.schemas.checks` decides whether a change is compatible.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

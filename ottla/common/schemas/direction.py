@@ -1,7 +1,5 @@
 """The wording of a comparison, which asks whether a reader's schema can read a writer's data."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from ottla.common.schemas.errors import abbreviated

@@ -1,7 +1,5 @@
 """The errors of parsing and comparing schemas."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ Nodes that reach no cycle are numbered once, children first. The others start in
 own keywords, which are split until their children's classes agree.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable
 

@@ -10,8 +10,6 @@ sound because each cycle passes through a property or an item, and values are fi
 fails after all, everything that was proved in the meantime is discarded.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from fractions import Fraction

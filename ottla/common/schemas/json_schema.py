@@ -6,8 +6,6 @@ constrain values, spelled as in draft 2020-12, and holds the target of a ``$ref`
 meta-schemas, and no way to retrieve others.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter

@@ -1,7 +1,5 @@
 """Reads and writes the JSON text of Avro schemas and JSON schemas."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Hashable
 from typing import Any, Final

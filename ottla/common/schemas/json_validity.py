@@ -5,8 +5,6 @@ values, so subschemas that differ in names and texts are checked once. If one fa
 checks the whole document, and its verdict counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from functools import lru_cache

@@ -4,8 +4,6 @@ A :class:`Values` stands for the values that satisfy all of several nodes. Each 
 is an upper bound: it may ignore a keyword and so claim too many values, but never too few.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter, defaultdict

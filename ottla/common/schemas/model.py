@@ -5,8 +5,6 @@ version; :func:`resolve` collects them into a :class:`ResolvedSchema`, which is 
 sees. So a reference never reaches a file or a URL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from typing import Final, Protocol

@@ -6,8 +6,6 @@ of :mod:`ottla.common.schemas.errors`, and cache nothing.
 
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Fields are matched by number, and messages by name. Every message of the writer'
 because a record can hold any of them, and so is every imported message that their fields reach.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -5,8 +5,6 @@ allows repeated imports, and hyphens in a package's name. None of this affects r
 removed becomes spaces, so errors keep their lines.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Google's come from the installed libraries. Confluent's are declared here, with 
 numbers that its clients use on the wire.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from importlib import import_module

@@ -6,8 +6,6 @@ declares. The two agree if implied messages come last. So compiled text is rearr
 a descriptor is printed that way, with an empty placeholder wherever an implied message was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from typing import Any, Final
 

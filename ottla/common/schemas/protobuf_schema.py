@@ -5,8 +5,6 @@ two forms of one file are the same schema, and comments and the file's name do n
 positions of messages do; see :mod:`ottla.common.schemas.protobuf_positions`.
 """
 
-from __future__ import annotations
-
 import base64
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Reads the outline of a ``.proto`` text without compiling it, in one pass over its lexemes."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

@@ -4,8 +4,6 @@ A record names its message by position, so messages keep their order, even in th
 includes the messages which the compiler creates for maps and groups where their fields stand.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

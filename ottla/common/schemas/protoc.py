@@ -5,8 +5,6 @@ name from a schema becomes a path, and a killed process leaves nothing behind. I
 before it runs, because it would also search the system's include directory.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """The check of the topic setting ``schema.id.required``. It reads only the id, not the data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import cached_property
 from typing import Final

@@ -5,8 +5,6 @@ and processor time, and exits when the broker has exited. The broker limits the 
 (:mod:`ottla.common.schemas.worker_process`).
 """
 
-from __future__ import annotations
-
 import resource
 import signal
 import sys

@@ -8,8 +8,6 @@ Only processor time and memory make a schema invalid. Elapsed time depends on th
 a missed deadline is a transient error.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

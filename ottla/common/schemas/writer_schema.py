@@ -1,7 +1,5 @@
 """The schema by which a topic's keys or values are written."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.common.schemas.model import ResolvedSchema

@@ -13,8 +13,6 @@ Hosts are compared as addresses, whatever their spelling. The rules never change
 new :class:`AccessRules`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from itertools import chain
 from typing import Final, NamedTuple

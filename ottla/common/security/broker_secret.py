@@ -11,8 +11,6 @@ Someone who reads a proof can repeat it for that method and broker until it expi
 prevents that, as it does for the passwords of clients.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import re

@@ -5,8 +5,6 @@ checked by :mod:`ottla.common.security.expiry`. Everything here reads files, and
 disk.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 from collections.abc import Iterator

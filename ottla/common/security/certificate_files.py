@@ -5,8 +5,6 @@ latest object, and calls it for each new connection. The files are replaced one 
 may briefly not match its certificate; the previous objects then stay in use.
 """
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Awaitable, Callable, Sequence

@@ -17,8 +17,6 @@ a new key, and both certificates are valid until the old one expires. The same h
 own certificate: what it signed before stays valid.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ any certificate, and fails only in each handshake, so its limits are checked her
 cannot be read counts as empty: :mod:`ottla.common.security.tls` reports what is wrong with it.
 """
 
-from __future__ import annotations
-
 import re
 import warnings
 from collections.abc import Collection, Iterable, Sequence

@@ -4,8 +4,6 @@ Nothing looks wrong until a certificate expires, and then no client can connect.
 warning period: the last thirty days, or the last fifth of a shorter validity.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple

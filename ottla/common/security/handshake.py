@@ -1,7 +1,5 @@
 """Performs a server's TLS handshake, and explains a failure in an operator's terms."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

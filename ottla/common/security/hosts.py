@@ -13,8 +13,6 @@ ignore (:func:`ottla.common.security.chains.hosts_in`). So whatever passes that 
 everywhere.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterable
 from ipaddress import ip_address

@@ -6,8 +6,6 @@ where a broker may be found. The server verifies the common name, which says who
 client's certificate comes from the same CA, but is not a broker's.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final

@@ -4,8 +4,6 @@ Names and passwords are taken as their UTF-8 bytes, without normalization, as in
 of SCRAM (RFC 5802) are in :mod:`ottla.common.security.scram`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac

@@ -11,8 +11,6 @@ Brokers before 0.3.0 spelled some subjects differently, and differently for each
 quotas and ``super.users`` with those spellings still apply: see :func:`spellings_of`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import ssl

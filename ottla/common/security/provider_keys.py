@@ -6,8 +6,6 @@ the token's key is not among them. One fetch runs at a time, on a thread of its 
 returns anything but usable keys, leaves the last keys in force for ``TOKEN_KEYS_KEPT_MS``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import json

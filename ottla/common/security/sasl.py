@@ -8,8 +8,6 @@ There is an :class:`~ottla.common.security.session.Exchange` for each attempt. I
 :exc:`AuthenticationError`, with the same words for an unknown user as for a wrong password.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Final

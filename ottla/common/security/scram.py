@@ -12,8 +12,6 @@ are handled here. Names are compared as they are sent, without SASLprep, as by P
 salt may have any length. There is no channel binding.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

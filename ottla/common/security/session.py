@@ -1,7 +1,5 @@
 """The authentication state of one connection, and when it expires."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 

@@ -9,8 +9,6 @@ Whether others would accept a broker's certificate is decided in
 :mod:`ottla.common.security.certificate_checks`.
 """
 
-from __future__ import annotations
-
 import codecs
 import os
 import ssl

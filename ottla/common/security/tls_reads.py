@@ -5,8 +5,6 @@ bytes that arrived. glibc then hands the small piece to the next allocation, whi
 days, and splits the next free 256 KiB. So the heap would grow for as long as a broker runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from typing import Final

@@ -6,8 +6,6 @@ provider. It is rejected once keys that were fetched after its key was first see
 key. Until then the broker cannot tell, and the error is retriable.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Callable

@@ -11,8 +11,6 @@ ports that have made no call, because gRPC reveals a certificate only with a cal
 Records are kept by the connection's addresses, and are forgotten when no socket has those.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Callable

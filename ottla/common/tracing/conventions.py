@@ -4,8 +4,6 @@ The system is ``kafka``, as the spans of Kafka's clients call the same topics: s
 who sends to whom show each topic once.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from opentelemetry.trace import Span, StatusCode

@@ -5,8 +5,6 @@ what does not fit; the rest goes when the process ends. The provider is not made
 that is the application's to set.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from importlib.metadata import entry_points

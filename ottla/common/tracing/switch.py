@@ -5,8 +5,6 @@ exporter. Platforms set those for every process, so invalid variables cause a wa
 prevent a broker or client from starting.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

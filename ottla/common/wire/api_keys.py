@@ -4,8 +4,6 @@
 broker's listener decides which it offers.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -11,8 +11,6 @@ would write by hand, and one tested path serves all messages (docs/design-decisi
 :mod:`ottla.common.wire.produce_layout` recognises a repeated Produce, and fills in its response.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from struct import error as StructError  # noqa: N812 -- it is an exception

@@ -5,8 +5,6 @@ how many, and they are taken over unparsed. Matches only go forward in both requ
 whose runs all have a match has the same rows in the same order.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from itertools import accumulate
 from typing import Final

@@ -13,8 +13,6 @@ messages' tables, and compiled code reads and writes all fields.
 is malformed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from itertools import takewhile

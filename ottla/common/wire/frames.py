@@ -9,8 +9,6 @@ never has those, because the client does not yet know what the broker supports (
 Kafka's ``RequestHeader.json`` and ``ResponseHeader.json`` define the layouts.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from struct import error as StructError  # noqa: N812 -- it is an exception
 from typing import Final

@@ -10,8 +10,6 @@ Kafka's ``group-coordinator/src/main/resources/common/message`` defines the layo
 messages of requests these few are written by hand, as dataclasses.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from struct import Struct
 from typing import ClassVar, Final

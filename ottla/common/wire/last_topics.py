@@ -3,8 +3,6 @@
 :mod:`ottla.coordinator.group_topics` explains it. Kafka's tools skip its type.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
 from uuid import UUID

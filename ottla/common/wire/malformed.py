@@ -5,8 +5,6 @@ connection is then closed, because nothing after that frame can be trusted. The 
 the errors, so that generated code can raise them concisely.
 """
 
-from __future__ import annotations
-
 from ottla.model.errors import InvalidRequestError
 
 

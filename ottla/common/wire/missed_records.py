@@ -3,8 +3,6 @@
 :mod:`ottla.coordinator.losses` explains it. Kafka's tools skip its type.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import ClassVar, Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """A message's layout at one version: which fields are sent and how, and the others' defaults."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.common.wire.schema import Message

@@ -10,8 +10,6 @@ before the size of its records. Two requests with the same prefix differ only in
 broker needs to decode only the first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 from struct import Struct

@@ -12,8 +12,6 @@ in it, and the budget. It returns the message and the position after it. It may 
 which its caller converts to :exc:`ottla.common.wire.malformed.MalformedError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from struct import unpack_from

@@ -12,8 +12,6 @@ The generated classes are Structs of msgspec, which are created in C, unlike a c
 ``__init__``, and defined quickly, unlike a ``dataclass``.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar, Final, NamedTuple
 from uuid import UUID
 

@@ -3,8 +3,6 @@
 :mod:`ottla.coordinator.new_partitions` explains it. Kafka's tools skip its type.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar
 

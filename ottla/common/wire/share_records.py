@@ -5,8 +5,6 @@ topic of its own; here it has the types from 1000 on, which Kafka's tools skip.
 :mod:`ottla.common.wire.group_records` describes how keys and values are framed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
 from uuid import UUID

@@ -4,8 +4,6 @@ The codec turns each table of fields into a function, because a loop over a tabl
 as much as the statements that it stands for. All text comes from our own tables, none from a peer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from struct import Struct

@@ -5,8 +5,6 @@ when the id is forgotten. Kafka's ``transaction-coordinator/src/main/resources/c
 defines the layouts. How keys and values begin is in :mod:`ottla.common.wire.group_records`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from struct import Struct
 from typing import ClassVar, Final

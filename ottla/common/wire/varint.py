@@ -6,8 +6,6 @@ other fields: their count, then each one's number, length and bytes, so that unk
 skipped.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.wire.malformed import MalformedError, bad_count, bad_length, too_many

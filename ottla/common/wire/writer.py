@@ -9,8 +9,6 @@ The generated function is ``write(m, o, parts)``: the message, the current outpu
 that receives finished buffers and records. It returns the buffer that is current at the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import cache
 from struct import Struct, pack

@@ -21,8 +21,6 @@ that the paper leaves open:
     append    previous 45/5, ...      reject, continue at 42
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from msgspec import Struct

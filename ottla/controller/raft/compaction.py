@@ -10,8 +10,6 @@ does not need the whole snapshot::
                      kept from here |  (trailing entries)
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ottla.controller.raft.fatal import Fatal

@@ -19,8 +19,6 @@ the log: :meth:`Consensus.barrier` first commits an empty entry of the current t
 All methods and callbacks run on the engine's thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 from typing import Protocol

@@ -30,8 +30,6 @@ Every request gets a response, unless stickiness ignores it. The response carrie
 so that a candidate with an old term catches up and retries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec import Struct, field

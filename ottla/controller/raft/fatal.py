@@ -5,8 +5,6 @@ reported to a caller or retried. The engine is given a function that does not re
 process, or raises an exception that ends the engine's thread.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -12,8 +12,6 @@ A snapshot is installed only if it adds something. If the log already has the sn
 the log stays unchanged, including later entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import assert_never
 

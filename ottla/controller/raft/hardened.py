@@ -31,8 +31,6 @@ rules. The fields are pysyncobj's, and only this module refers to them by name.
 # Overrides bear pysyncobj's names, and mangled ones at that.
 # ruff: noqa: N802
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NoReturn, Protocol
 

@@ -27,8 +27,6 @@ same empty entry on every node.) Ranges exclude their end::
 The file's format is in :mod:`ottla.controller.raft.journal_format`.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_right
 from collections.abc import Sequence

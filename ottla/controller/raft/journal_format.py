@@ -21,8 +21,6 @@ Damage inside the last group looks like a torn tail. Only the journal's witness 
 difference (:mod:`ottla.controller.raft.journal`).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Final

@@ -22,8 +22,6 @@ would neither campaign nor vote for a shorter log, so the others could be left w
 Observers are many and never campaign, so one that has nothing to learn gets every second heartbeat.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.controller.raft.consensus import Role

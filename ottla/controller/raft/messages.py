@@ -20,8 +20,6 @@ Source of the names: Ongaro and Ousterhout, "In Search of an Understandable Cons
 Algorithm", figures 2 and 13; pre-votes: Ongaro's dissertation, section 9.6.
 """
 
-from __future__ import annotations
-
 from typing import Final, assert_never
 
 from msgspec import Struct

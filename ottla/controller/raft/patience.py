@@ -8,8 +8,6 @@ Only a leader's own timeout changes. Followers suspect a silent leader as early 
 ordinary fail-over takes no longer. Safety depends on no timeout.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 MARGIN: Final = 4

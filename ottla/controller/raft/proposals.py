@@ -6,8 +6,6 @@ is reported. If a callback raises, which is a bug, the exception goes to the eng
 the remaining outcomes are reported at the next call.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from msgspec import Struct

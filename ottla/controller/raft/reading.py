@@ -1,7 +1,5 @@
 """Reads a file of the metadata log, of which no part may be skipped."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ottla.common.runtime.files import FileSystem

@@ -1,7 +1,5 @@
 """The settings of one quorum node: those for operators, and limits that tests lower."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -21,8 +21,6 @@ Rules
 * Peers receive the file itself, and verify the same checksum before they install it.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Callable

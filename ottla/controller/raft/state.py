@@ -5,8 +5,6 @@ share a node's term, role and timers through this interface, and do not depend o
 owns those fields. :class:`ottla.controller.raft.hardened.HardenedSyncObj` implements it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

@@ -15,8 +15,6 @@ The version is pinned, because :mod:`ottla.controller.raft.hardened` overrides p
 methods; a test compares the file's checksum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

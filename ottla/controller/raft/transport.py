@@ -20,8 +20,6 @@ All messages are sent through :class:`OutgoingMessages`, which syncs the journal
 fdatasync for all messages of a tick.
 """
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from ottla.controller.raft.journal import Journal

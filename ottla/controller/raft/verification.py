@@ -4,8 +4,6 @@ Nothing is changed, and the node may be running: the journal is replaced as a wh
 groups, of which the last may be half written; a snapshot gets its name when it is complete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple, NoReturn

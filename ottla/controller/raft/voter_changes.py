@@ -18,8 +18,6 @@ it: it resigns, and its successor removes it.
 Source: Ongaro's dissertation, chapter 4, and his correction of 2015 for rule 2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from ottla.controller.raft.elections import is_majority

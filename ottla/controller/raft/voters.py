@@ -11,8 +11,6 @@ set is an entry of the log. A node knows two sets (:class:`KnownVoters`):
 :mod:`ottla.controller.raft.voter_changes` has the rules for changing the set.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from typing import Final

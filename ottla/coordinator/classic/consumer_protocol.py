@@ -3,8 +3,6 @@
 Both messages begin with their version. Later versions only add fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -36,8 +36,6 @@ This module has the state transitions; :mod:`~ottla.coordinator.classic.joining`
 Kafka's error codes, because clients act on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Final

@@ -19,8 +19,6 @@ Differences from Kafka: if a member's earlier request is still waiting, it gets 
 (``REBALANCE_IN_PROGRESS``), and a static member can replace itself in a full group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Converts a classic group to and from its record in the log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.coordinator.classic.member import ClassicMember

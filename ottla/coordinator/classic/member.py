@@ -1,7 +1,5 @@
 """One member of a classic group."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from msgspec import Struct

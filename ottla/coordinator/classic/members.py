@@ -9,8 +9,6 @@ Three counts are maintained incrementally: the members that wait for the next ge
 members that support each protocol, and the bytes that all members hold.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The requests of members of a classic group, except JoinGroup."""
 
-from __future__ import annotations
-
 from ottla.coordinator.classic.group import ClassicGroup, ClassicState
 from ottla.coordinator.effects import Effects, Token
 from ottla.coordinator.requests import (

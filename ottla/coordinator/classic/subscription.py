@@ -6,8 +6,6 @@ type ``consumer`` reads, because their offsets must not expire or be deleted. Th
 never read.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable
 from typing import Final

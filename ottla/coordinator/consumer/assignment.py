@@ -5,8 +5,6 @@ topic id is slow (:class:`uuid.UUID` does it in Python), so all work is done per
 partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final

@@ -8,8 +8,6 @@ A busy or paused process keeps its connection. Static members and members withou
 only their sessions. Nothing here is stored, so a new coordinator waits for new calls.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct, field

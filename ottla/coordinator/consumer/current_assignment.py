@@ -20,8 +20,6 @@ Once its heartbeat no longer owns them, it enters the target's epoch and gets th
 are free; it gets each of the others when that is released.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from enum import IntEnum

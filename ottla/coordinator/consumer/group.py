@@ -32,8 +32,6 @@ left temporarily.
 Some members may use the classic protocol; :mod:`ottla.coordinator.mixed` serves them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """One member of a consumer group: its profile, its present and its target assignment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import filterfalse
 from typing import Final

@@ -4,8 +4,6 @@ A member *owns* a partition from its assignment until the member releases it, so
 partitions that it has yet to revoke. No partition has two owners.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final

@@ -8,8 +8,6 @@ expression has one. :mod:`ottla.common.wire.group_records` has the formats.
 against each other, because records with different keys may come in any order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ A member's first heartbeat has all fields; later ones have only those that chang
 are exactly Kafka's, because clients use them to tell their own bugs from states of the group.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.config.brokers.group_settings import GroupSettings

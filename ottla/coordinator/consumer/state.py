@@ -4,8 +4,6 @@ Each step changes the state and adds the records of the change. The rules for ch
 are in :mod:`~ottla.coordinator.consumer.group`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

@@ -12,8 +12,6 @@ group subscribes to, with their ids and numbers of partitions, shows whether a c
 group (KIP-1101); it is in the log, so that a coordinator that takes over knows, too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Computes the target assignment of a consumer group with its assignor."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ Character sets are reduced to the alphabet while parsing, groups are not numbere
 lines or greediness have no effect. Whatever RE2 rejects is rejected here, for the same reason.
 """
 
-from __future__ import annotations
-
 import string
 import sys
 import unicodedata

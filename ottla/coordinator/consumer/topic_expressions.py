@@ -19,8 +19,6 @@ here only because it has no wheel for musl, so Ottla could not be installed on A
 compiler. When that wheel exists, it should replace this module and its parser.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable
 from functools import reduce

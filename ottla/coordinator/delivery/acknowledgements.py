@@ -1,7 +1,5 @@
 """Validates acknowledgements before any of them is applied."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

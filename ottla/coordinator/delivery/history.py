@@ -3,8 +3,6 @@
 The counts outlive a leadership, so a group's history is the sum over all brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 

@@ -25,8 +25,6 @@ such a lock ends without an outcome, the record waits as a retrying one for its 
 it, and then becomes a dead letter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple

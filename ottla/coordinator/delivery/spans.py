@@ -8,8 +8,6 @@ Each span is in the sorted list of all spans, and in the index of its phase. A s
 or :meth:`Spans.remove`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from enum import IntEnum
 from heapq import heappop, heappush

@@ -13,8 +13,6 @@ The records of the new type precede the tombstones of the old one; see
 :mod:`~ottla.coordinator.loading`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -15,8 +15,6 @@ It is removed if it is silent for its own session timeout, or takes longer than 
 timeout to rejoin, to sync or to revoke.
 """
 
-from __future__ import annotations
-
 from ottla.coordinator.classic.consumer_protocol import write_subscription
 from ottla.coordinator.classic.joining import joining_member
 from ottla.coordinator.classic.subscription import CONSUMER_PROTOCOL_TYPE

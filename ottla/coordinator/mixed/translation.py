@@ -5,8 +5,6 @@ The coordinator's assignor replaces the member's own. That is not possible for o
 only to remember the last assignment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -8,8 +8,6 @@ may also hold *stale* ones, whose records were since replaced or cancelled. Toge
 110 bytes per record.
 """
 
-from __future__ import annotations
-
 import heapq
 from hashlib import blake2b
 from struct import Struct

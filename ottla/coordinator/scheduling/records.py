@@ -1,7 +1,5 @@
 """What the targets of scheduled records accept."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ id and its sequence numbers. The log remembers only a producer's last five batch
 recognised here instead, by :class:`Sequences`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -19,8 +19,6 @@ converted to monotonic time. Retries wait on the monotonic clock, so they do not
 Nor does a delay that was counted from one: see :meth:`Timetable.deliver_by`.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence

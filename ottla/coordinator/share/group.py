@@ -9,8 +9,6 @@ A member's epoch changes with its assignment. A heartbeat with the previous epoc
 response was lost, and gets the assignment again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ between the batches of a large deletion leaves records without a group or a snap
 deleted here.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 

@@ -13,8 +13,6 @@ followed by a snapshot with the causes that it does not reach; the partition's l
 others again.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ Adjacent finished ranges merge, whether their records were acknowledged or archi
 of ranges depends only on the number of unfinished records, even if one of those is very old.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from operator import attrgetter

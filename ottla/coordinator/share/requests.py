@@ -1,7 +1,5 @@
 """The requests and responses of share groups; see :mod:`ottla.coordinator.requests`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

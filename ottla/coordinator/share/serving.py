@@ -11,8 +11,6 @@ A new partition of a topic that a group reads starts at offset 0, for the reason
 :mod:`ottla.coordinator.new_partitions`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final

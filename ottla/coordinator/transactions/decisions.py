@@ -4,8 +4,6 @@ A decision that changes nothing returns the existing metadata. One that needs an
 and was given none, returns ``None``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.coordinator.transactions.metadata import (

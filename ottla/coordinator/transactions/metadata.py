@@ -18,8 +18,6 @@ the same way: its producer gets the next epoch when it aborts. Epochs have 16 bi
 reserved for markers, and a producer that has exhausted the others gets a new producer id.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

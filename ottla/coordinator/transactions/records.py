@@ -3,8 +3,6 @@
 :mod:`ottla.common.wire.transaction_records` has the formats.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import Final
 

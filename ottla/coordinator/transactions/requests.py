@@ -6,8 +6,6 @@ unused producer id, which the state machine cannot obtain: they then return ``No
 nothing, and are sent again with one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

@@ -22,8 +22,6 @@ shard's time, and metadata has timestamps (:mod:`ottla.coordinator.stored_time`)
 derived from a timestamp acts only once the clock confirms it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from itertools import islice, starmap, takewhile
 from typing import Any, Final

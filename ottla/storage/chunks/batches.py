@@ -1,7 +1,5 @@
 """Reads and trims the batches of chunks. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """What a chunk's name and content tell when its entry is lost. No I/O."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Container, Generator, Sequence
 from operator import attrgetter

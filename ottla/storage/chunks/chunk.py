@@ -1,7 +1,5 @@
 """What is known of a chunk without reading it. Part of the stored format of backups."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta, Struct

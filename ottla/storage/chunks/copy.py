@@ -7,8 +7,6 @@ Nothing is synced, because a copy does not outlive its process.
 All methods may wait for the disk, and raise :exc:`OSError`, or :exc:`StorageError` for damage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final

@@ -16,8 +16,6 @@ These classes are a stored format. Add only fields that have a default and that 
 ignore; anything else needs a new suffix. There is no I/O here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple

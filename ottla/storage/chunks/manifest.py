@@ -10,8 +10,6 @@ So the root, the bytes written per change and the pages read per lookup grow wit
 the archive's size. There is no I/O here: callers load and store the pages.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from itertools import pairwise

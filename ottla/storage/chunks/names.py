@@ -18,8 +18,6 @@ will never be named. Folders keep each listing short.
 part of a chunk's entry that its content lacks, so a lost page can be rebuilt exactly.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container
 from itertools import count

@@ -1,7 +1,5 @@
 """Gathers the content of a lost chunk from the batches of a replica or a backup. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

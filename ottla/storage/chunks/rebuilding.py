@@ -11,8 +11,6 @@ page's entry survives in its parent or in the metadata, and has the totals of it
    an object, at which readers stop.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Generator, Iterator, Mapping, Sequence

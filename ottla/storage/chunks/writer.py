@@ -1,7 +1,5 @@
 """Cuts a range of a partition's batches into chunks, and checks every batch on the way."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 

@@ -1,7 +1,5 @@
 """Finds the batches of aborted transactions, whose records compaction removes."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 from operator import attrgetter

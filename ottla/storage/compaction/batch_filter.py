@@ -25,8 +25,6 @@ Batches are examined in log order from the start, so the batches before a marker
 its transaction remains.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import copy
 from typing import Final

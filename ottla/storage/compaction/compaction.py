@@ -14,8 +14,6 @@ If that does not fit either, it is skipped, and later groups may still free spac
 not be recorded, because only the recorded part of a log loses its tombstones and markers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path

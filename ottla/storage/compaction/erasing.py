@@ -5,8 +5,6 @@ header, even without records. So replicas keep the same boundaries between batch
 are not committed yet, or are in an open transaction, can be erased like any others.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from ottla.common.erasing.filter import Eraser

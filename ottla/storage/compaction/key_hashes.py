@@ -15,8 +15,6 @@ are those whose hash matches, because different keys may share a hash. So a comp
 without the space for a new file leaves the old one.
 """
 
-from __future__ import annotations
-
 import sys
 from array import array
 from collections.abc import Sequence

@@ -15,8 +15,6 @@ the key. Each record is checked in the cheapest way:
 * for an older record, whether the table has its key.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence

@@ -16,8 +16,6 @@ provided that every replica has the compacted part.
 Several old segments may be merged into a new one if they would have fit into a single segment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import Struct

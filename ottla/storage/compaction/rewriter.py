@@ -1,7 +1,5 @@
 """Reads the segments of a log, and writes what a filter keeps of them next to the old ones."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path

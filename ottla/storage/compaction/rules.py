@@ -1,7 +1,5 @@
 """The parameters of one compaction of one log, as values that can be sent to another process."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.model.ids import NO_OFFSET

@@ -11,8 +11,6 @@ Everything is synced when :meth:`SegmentWriter.finish` returns. The names end in
 crash leaves only garbage; :mod:`ottla.storage.log.swapping` makes the segment part of the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple

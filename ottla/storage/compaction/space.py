@@ -4,8 +4,6 @@ The broker decides (:mod:`ottla.cluster.replicas.partitions.spare_space`), becau
 writers too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec import Struct

@@ -6,8 +6,6 @@ Each line has a topic's id, a partition, pairs of an offset and a time, and the 
 has Kafka's checkpoint format; Kafka ignores it. Losing the file only keeps records for longer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import batched, chain
 from pathlib import Path

@@ -18,8 +18,6 @@ partition.
 log's last record.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

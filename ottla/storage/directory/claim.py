@@ -10,8 +10,6 @@ its directory. Until then a new directory belongs to a node but to no cluster
 (:func:`join_cluster`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

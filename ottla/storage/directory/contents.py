@@ -4,8 +4,6 @@ Anything that a broker did not create is left out, and so shows as the differenc
 of the disk.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -15,8 +15,6 @@ incomplete.
 A block-level copy of the disk cannot be distinguished from the original.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """A small synced write, which shows how fast a data directory's disk is."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ segments lack, and the journal will be overwritten. So those parts are *held* in
 ``journal.held/<key>``, until the log is opened, replaced or deleted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The directories beside the logs that hold deleted, stray, damaged or truncated records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

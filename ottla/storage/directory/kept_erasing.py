@@ -9,8 +9,6 @@ Truncated records had offsets that the leader has given to other records, or not
 erasure without offsets applies to all batches of earlier leader epochs, whatever their offsets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path

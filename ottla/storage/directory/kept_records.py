@@ -12,8 +12,6 @@ to these files, and removes them with their topic. The name ends in ``-uncommitt
 copy is only a precaution, and :func:`list_kept` omits those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -10,8 +10,6 @@ changes of all of them at the first sync, so most later syncs have nothing to do
 directory is synced once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ Removing a large file takes a file system a while, so it is done off the event l
 time after the file stopped being part of a log (``file.delete.delay.ms``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple

@@ -8,8 +8,6 @@ The thread that appends to logs calls :meth:`~LogRetention.retain`,
 for the disk. The other operations may run on other threads, each on one thread at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The findings of opening a data directory, for the broker's log and the controller."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from uuid import UUID
 

@@ -19,8 +19,6 @@ directories, and those of deleted partitions, are removed at startup. Anything e
 whatever its name looks like: ``backup-2026`` may be an operator's backup.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path

@@ -18,8 +18,6 @@ not just by their suffix:
     leader-epoch-checkpoint.tmp                                           an interrupted write
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final

@@ -7,8 +7,6 @@ does not distinguish the two topics, but the topic id does (KIP-516)::
     topic_id: q83vEjRWeJCrze8SNFZ4kA
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

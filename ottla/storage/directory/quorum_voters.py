@@ -12,8 +12,6 @@ Every release writes this file before the metadata log, so a directory that has 
 damaged. Its broker must not guess, because it could become the only voter of a second cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ The mark is made before anything else and removed last, and no broker starts whi
 a directory, so that it appears in one step and can hold the lock of the running restore.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

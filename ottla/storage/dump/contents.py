@@ -17,8 +17,6 @@ any other                               ``TextLine``
 ======================================  ==========================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path

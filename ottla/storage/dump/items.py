@@ -1,7 +1,5 @@
 """The entries and findings that :mod:`ottla.storage.dump.contents` yields."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ An index and its log are both sorted by offset, so they are compared in a single
 neither is held in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from struct import Struct

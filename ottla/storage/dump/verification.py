@@ -9,8 +9,6 @@ as at startup: a log must reach its recovery point, and its first segment must n
 log start offset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final

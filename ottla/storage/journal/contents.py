@@ -17,8 +17,6 @@ wherever it is, and the entries around it are used.
 Reading changes nothing, so tools may read the journal of a running broker.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Sequence

@@ -12,8 +12,6 @@
   write replaces it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from typing import Final

@@ -18,8 +18,6 @@ One thread writes and releases, while another may grow the journal and sync the 
 waits for the disk.
 """
 
-from __future__ import annotations
-
 import errno
 import secrets
 from collections import deque

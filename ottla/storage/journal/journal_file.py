@@ -7,8 +7,6 @@ A *pass* fills the file from its start. Obsolete bytes may be those of deleted r
 overwritten with zeros, unless a later pass has overwritten them first.
 """
 
-from __future__ import annotations
-
 from array import array
 from typing import Final
 

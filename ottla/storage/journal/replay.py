@@ -8,8 +8,6 @@ The journal does not record truncations. A checkpoint precedes each one instead,
 and delays only a replica that has diverged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.common.record.batch import split_batches

@@ -5,8 +5,6 @@
 As bytes, entries sort by key and then by offset. Equal digests are taken for equal keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import blake2s
 from typing import Final, NamedTuple

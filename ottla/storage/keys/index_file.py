@@ -8,8 +8,6 @@ Methods wait for the disk. They raise :exc:`DamagedIndexError` if the index must
 another :exc:`StorageError` if a retry may succeed.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ That order is the same on every replica, and no write or compaction changes it. 
 position from which any leader can continue.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final

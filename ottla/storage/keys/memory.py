@@ -4,8 +4,6 @@ Digests are uniform, so their first bits divide the entries into short lists. Ad
 a fraction of what a general sorted container does.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ A run is merged with all newer ones when they have as many entries as it has. So
 and of times that an entry is rewritten, grows with the logarithm of the index's size.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -13,8 +13,6 @@ runs; an older manifest only has an earlier checkpoint.
 Runs also keep writes sequential. One table of random digests would rewrite a page for each key.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left
 from collections.abc import Sequence

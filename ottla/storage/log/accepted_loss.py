@@ -1,7 +1,5 @@
 """Opens a damaged log after an operator has accepted its data loss."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

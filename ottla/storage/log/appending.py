@@ -15,8 +15,6 @@ larger than a segment: that is atomic per segment. The active segment is rolled 
 * ``StorageError`` if the disk failed or is full, now or earlier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import Final

@@ -15,8 +15,6 @@ Only committed records get marks. So a leader's marks hold for every replica, an
 copies old records adopts them, instead of keeping those records for another retention time.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Container, Iterable, Sequence

@@ -9,8 +9,6 @@ Recovery ignores such an epoch (:class:`EpochScan`), and reads return the right 
 (:func:`corrected`). The segment is never changed or rejected, because its records are intact.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from contextlib import suppress

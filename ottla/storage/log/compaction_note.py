@@ -12,8 +12,6 @@ The line ends with the CRC-32C of these numbers. With an offset that is too larg
 remove a key's tombstone and keep its old value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final

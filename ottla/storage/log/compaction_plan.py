@@ -4,8 +4,6 @@ Planning reads from disk, so it runs off the thread that appends. Producer and t
 read on the appending thread, just before compaction begins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

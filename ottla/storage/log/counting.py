@@ -13,8 +13,6 @@ markers of occasional transactions whose producers have expired, and the gaps of
 Segments that an erasure has reached are never sampled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 

@@ -16,8 +16,6 @@ One sync covers the following, in this order, so that the durable end is never a
 Records beyond the synced end are durable, too, once the journal has them.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from contextlib import closing

@@ -12,8 +12,6 @@ are any, are stored next to each snapshot in a ``.producers`` file, which Kafka 
 A file that does not match its snapshot is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final, NamedTuple

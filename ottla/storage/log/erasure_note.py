@@ -13,8 +13,6 @@ The line ends with a CRC-32C of its words and the partition's name, so the file 
 does not count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final

@@ -6,8 +6,6 @@ frees the bytes before it (:mod:`ottla.storage.log.splitting`). Everything here 
 disk.
 """
 
-from __future__ import annotations
-
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import Offset
 from ottla.storage.log.log import PartitionLog

@@ -14,8 +14,6 @@ The file is Kafka's ``leader-epoch-checkpoint``: a version line, a line with the
 entries, and a line ``epoch start-offset`` for each.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple

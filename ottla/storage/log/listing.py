@@ -8,8 +8,6 @@ Files that await removal (``.deleted``), and segments older than such a file, ar
 log. They are kept until the log start offset is checkpointed (:mod:`ottla.storage.log.removal`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

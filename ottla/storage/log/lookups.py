@@ -1,7 +1,5 @@
 """Finds records by their timestamps, and aborted transactions, in all segments of a log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ottla.common.runtime.file_errors import passes

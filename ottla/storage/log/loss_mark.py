@@ -13,8 +13,6 @@ further records come from a leader that was elected since. So the mark no longer
 log reaches the second number, or the replica is in sync.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple

@@ -11,8 +11,6 @@ expired one; only a retry of an earlier batch is no longer recognised. Two kinds
 Each replica decides for itself, as it does for expiration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from heapq import heappop, heappush
 from typing import Final, NamedTuple

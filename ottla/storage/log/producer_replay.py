@@ -5,8 +5,6 @@ recovery all use it. It needs only the header, except for a control batch, whose
 how a transaction ended (:mod:`ottla.common.record.transaction_markers`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.common.record.batch import RecordBatch

@@ -11,8 +11,6 @@ A snapshot is only an optimization. It is written without a sync, and a damaged 
 makes recovery read more.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress

@@ -44,8 +44,6 @@ log below its offset. It has only the last of the five batches; the others are i
     int64 timestamp, int32 coordinator epoch, int64 first offset of the open transaction or -1
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -37,8 +37,6 @@ beyond the log's end are truncated. For a corrupt epoch in a batch, see
 :mod:`ottla.storage.log.batch_epochs`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress

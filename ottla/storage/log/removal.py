@@ -20,8 +20,6 @@ At the *end* of the log, new segments will reuse the file names, so the old file
 once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

@@ -14,8 +14,6 @@ the restart point is not after the recovery point. So a note that is torn, or ol
 truncation, only makes recovery read more. It has Kafka's checkpoint format; Kafka ignores it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import closing
 from pathlib import Path

@@ -21,8 +21,6 @@ that is later; :func:`ottla.model.retention.aged_from_ms` has the rule.
 Where space is wanted soon, :mod:`ottla.storage.log.exact_retention` goes further.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple

@@ -11,8 +11,6 @@ end, so the batches after its last entry are checked before the segment expires.
 unless the timestamps are out of order; then the check can take several plans.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.model.ids import Offset

@@ -9,8 +9,6 @@ Corrupt and unreadable batches are removed. All others keep their offsets, also 
 Only damaged segments are rewritten. Each is written next to the old one, and then replaces it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from itertools import pairwise

@@ -12,8 +12,6 @@ position has the piece's base offset. So an outdated note does no harm. The file
 checkpoint format. Kafka and earlier releases ignore it, and read the segment up to its successor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from itertools import pairwise

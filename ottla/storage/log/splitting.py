@@ -20,8 +20,6 @@ not removed, compacted or read on that thread. :meth:`Split.step` waits for the 
 that truncates logs. It holds back readers while it shortens the segment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path

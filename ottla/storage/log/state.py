@@ -4,8 +4,6 @@ The appending thread changes the state one attribute at a time; other threads on
 ``log_end_offset`` changes last when the log grows, and first when it is truncated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field

@@ -10,8 +10,6 @@ step. The beginning is deleted by age, by size and on request; that waits for no
 harmless if those records reappear.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -14,8 +14,6 @@ removed once the log is durable up to the highest offset that the checkpoint may
 line stops applying earlier, as soon as the log's current start offset has been checkpointed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple

@@ -8,8 +8,6 @@ and that it follows the previous batch. It stops at the first invalid batch and 
 used for recovery, and to inspect files that may be damaged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

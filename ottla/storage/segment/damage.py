@@ -4,8 +4,6 @@ A torn tail is not damage: it was never acknowledged, and recovery truncates it.
 of a log is damage, and nothing in this package skips over it.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from msgspec import Struct

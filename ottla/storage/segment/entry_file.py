@@ -17,8 +17,6 @@ One thread writes while any number of threads read. So the count of written entr
 tail are replaced together, as one tuple.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable
 from pathlib import Path

@@ -6,8 +6,6 @@ timestamp since the last entry are not stored; they are recomputed from the batc
 entry.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path

@@ -6,8 +6,6 @@ bytes stay the same for gigabytes of log, and its 17th byte is the magic number.
 rare enough that every match can be fully validated, including its checksum.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

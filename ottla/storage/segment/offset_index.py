@@ -12,8 +12,6 @@ Lookups are hints. A damaged entry can send a reader to a wrong place, so reader
 that they find there (:mod:`ottla.storage.segment.reader`).
 """
 
-from __future__ import annotations
-
 from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple

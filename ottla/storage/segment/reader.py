@@ -18,8 +18,6 @@ Every index entry is checked against the header that it points to. If they disag
 closed segment is rebuilt, and that of the active segment is bypassed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

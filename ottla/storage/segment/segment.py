@@ -13,8 +13,6 @@ missing or damaged, they are rebuilt in memory from the batch headers, and the r
 damage retries.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -11,8 +11,6 @@ One thread appends, writes, trims and calls :meth:`SegmentFile.read_tail`. Other
 from any file, because the tail only grows, and a trim replaces the list.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from operator import attrgetter

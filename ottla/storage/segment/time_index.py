@@ -9,8 +9,6 @@ So the first record at or after time *t* is not before the last entry whose time
 most *t*: its batch is the place to start looking.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from operator import itemgetter
 from pathlib import Path

@@ -8,8 +8,6 @@ then read and decompressed, to find the record. Index entries are checked agains
 Each step may wait for the disk.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import BatchHeader, RecordBatch, TimestampType, crc_matches

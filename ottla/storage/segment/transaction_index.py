@@ -11,8 +11,6 @@ compared when the log is opened, and rebuilt if they differ. Each entry is also 
 is used.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -17,8 +17,6 @@ uses a slice, even for one run: a slice is atomic, and is empty where an index w
 these only cause batches to be verified one by one, whereas a lock would be taken by every append.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from operator import attrgetter

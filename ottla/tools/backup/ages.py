@@ -4,8 +4,6 @@ There are three views: the numbers, which give the order of the backups; the bro
 gave each its time; and the clock of the machine that prunes. A backup is old only if all agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import accumulate, pairwise
 from typing import Final

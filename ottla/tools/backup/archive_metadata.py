@@ -1,7 +1,5 @@
 """Turns an archive's description, or what the user supplies, into a backup's metadata. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

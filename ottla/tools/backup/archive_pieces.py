@@ -1,7 +1,5 @@
 """Finds the records of an archive's lost chunk in backups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ client sends batches from the followers, then from each backup, and the leader v
 Offsets are given up only after all these sources have failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence

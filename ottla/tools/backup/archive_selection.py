@@ -4,8 +4,6 @@ An archive has no aborted records, but a commit marker may have been only on the
 batch counts as committed, and loses its producer id, as in the restore of one topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from hashlib import sha256

@@ -4,8 +4,6 @@ Nothing here writes to the store. No single object is needed: the description ha
 :class:`Survey` does without the pages of a manifest.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -10,8 +10,6 @@ process or a late request, so these rules suffice without one:
    beyond M. An attempt that loses a file therefore has a number up to M, and fails by rule 2.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, suppress
 from itertools import count
 from random import Random, SystemRandom

@@ -12,8 +12,6 @@ Then :func:`ottla.storage.chunks.batches.contiguous` fills the missing offsets w
 A restore decodes records only in markers, and in a batch that the log's start or end divides.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain

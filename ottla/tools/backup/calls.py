@@ -4,8 +4,6 @@ A backup or restore may take hours, so one failed request must not end it. Each 
 thread of its own, which lets its caller give up on a request that hangs.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence

@@ -15,8 +15,6 @@ Requests name topics, so a copy is valid only if the metadata still has the same
 New topics are copied and validated before the others, because they are often temporary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from functools import partial

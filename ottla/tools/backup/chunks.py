@@ -3,8 +3,6 @@
 One thread checks the fetched batches and gathers them in memory, and others put the finished files.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -28,8 +28,6 @@ Records that the leader cannot read come from the previous backup, unless the lo
 has had an unclean election since; the next backup compares them again. The rest become gaps.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -31,8 +31,6 @@ If attempts fail for the whole request timeout, the cut leaves out the partition
 coordinator is unavailable itself, the first proof is missing too, and the backup records that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from functools import partial

@@ -3,8 +3,6 @@
 It reads no chunk, so it names every backup that *may* have the records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -22,8 +22,6 @@ Dead letters, scheduled records and derived topics lose what they have of the se
 if they were deleted or replaced before the erasure.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -8,8 +8,6 @@ A *successor*, which is a cluster that was restored from these backups, has its 
 ``erasures/CLUSTER_ID/COUNT``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final

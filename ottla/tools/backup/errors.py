@@ -1,7 +1,5 @@
 """Failures of backups and restores. They are never sent to a client, so they have no code."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

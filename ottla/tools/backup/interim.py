@@ -4,8 +4,6 @@ They wait in an *interim topic*, at their own offsets. It is only ever appended 
 restore continues it. :mod:`ottla.tools.backup.restore_deleted` has the procedure.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from concurrent.futures import Executor
 from functools import partial

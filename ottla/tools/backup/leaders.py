@@ -1,7 +1,5 @@
 """Calls the leaders of partitions for a backup or a restore."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence

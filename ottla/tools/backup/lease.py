@@ -5,8 +5,6 @@ recently, by the store's clock. A paused writer may outlive its lease, so no gua
 it; see :mod:`ottla.tools.backup.attempt`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

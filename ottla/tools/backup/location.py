@@ -9,8 +9,6 @@ A name is the place with a few digits of the id's hash, such as ``nas:/backup/sh
 a new location from an earlier one at the same place, which may have been moved.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ replica applies them in order. That holds while the leader stays the same: anoth
 been started from older files since. So the backup discards such a copy after an election.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

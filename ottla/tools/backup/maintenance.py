@@ -1,7 +1,5 @@
 """Verifies and prunes backups. Neither needs a cluster."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

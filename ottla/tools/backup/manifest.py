@@ -11,8 +11,6 @@ These classes are a stored format. Add only fields that have a default and that 
 ignore; anything else needs a new :data:`FORMAT_VERSION`, and the old one must stay readable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import sha256
 from typing import Final

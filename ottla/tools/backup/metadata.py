@@ -19,8 +19,6 @@ copies still have its records, so the restored cluster's erasures wait for them 
 of the source cannot commit a transaction of which the backup has only a part.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

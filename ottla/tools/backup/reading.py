@@ -6,8 +6,6 @@ are no longer retried. If the archive hangs, or its errors take as long again, t
 waiting for downloads too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 

@@ -9,8 +9,6 @@ clocks nor an election, and :mod:`ottla.tools.backup.attempt` keeps backups whol
 once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -9,8 +9,6 @@ Two clusters must not share that directory, because each would delete the other'
 complete restore leaves a *mark* for each of its brokers, and no broker is restored there twice.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence

@@ -8,8 +8,6 @@ Only missing and empty directories are written, and those of an interrupted rest
 first and unmarked last (:mod:`ottla.storage.directory.restore_mark`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from concurrent.futures import Executor, Future

@@ -13,8 +13,6 @@ So each acknowledged record is always in a topic. Nothing is undone after a fail
 is in the cluster: a repeated restore continues step 3, or replaces the incomplete topic again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import aclosing, suppress
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """The erasures that one restore applies, and those of which its user must say what they mean."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from uuid import UUID

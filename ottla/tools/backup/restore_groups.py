@@ -5,8 +5,6 @@ removes the members of a group that reads the topic, in the same step as it comm
 themselves, as after a session timeout, and continue at the committed offsets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress

@@ -8,8 +8,6 @@ cluster.
 Each partition has two requests in flight, so that its leader receives one while it syncs the other.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence

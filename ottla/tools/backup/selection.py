@@ -1,7 +1,5 @@
 """Chooses the backup to restore, warns of what it lacks, and reads its partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import contextmanager

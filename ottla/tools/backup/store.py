@@ -17,8 +17,6 @@ read-only media.
 Only chunks are irreplaceable: an intact manifest also proves the format.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 import time

@@ -1,7 +1,5 @@
 """Errors in running or calling Kafka Connect."""
 
-from __future__ import annotations
-
 
 class ConnectError(Exception):
     """The message has the reason and the remedy in one sentence."""

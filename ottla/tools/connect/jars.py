@@ -5,8 +5,6 @@ mirrors, proxies and credentials in ``~/.m2/settings.xml`` apply. The files are 
 ``jars.txt``, and only a complete set is renamed to where the next start looks for it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

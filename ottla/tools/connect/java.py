@@ -1,7 +1,5 @@
 """Finds the Java that runs Kafka Connect."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

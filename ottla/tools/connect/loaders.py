@@ -3,8 +3,6 @@
 Its task (``LoaderTask.java``) reads the topics, and :mod:`ottla.tools.loading` writes the tables.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final, Self

@@ -5,8 +5,6 @@ the worker of a secured cluster makes up a password, in a file that only its own
 Other accounts and machines get it through an environment variable.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

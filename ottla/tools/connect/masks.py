@@ -1,7 +1,5 @@
 """Keeps a connector's masks when its settings are replaced. ``Mask.java`` applies them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """The Prometheus metrics of ``ottla connect up``. Each scrape asks the worker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ their names. The other cluster is only read: MirrorMaker's own state is stored i
 is the worker's. On the way back from a migration, the worker's cluster is Apache Kafka.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ connector's drivers, secrets and network. Kafka Connect isolates each plugin fol
 is a folder with both Debezium's jars and ours.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

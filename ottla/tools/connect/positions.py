@@ -6,8 +6,6 @@ MirrorMaker translates no offset that lies before the first record it copied, so
 always help. The worker reads the positions (``Positions.java``).
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 

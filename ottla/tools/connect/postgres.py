@@ -5,8 +5,6 @@ key as key, the row as JSON, nothing for a deleted row. So a compacted topic is 
 Ottla's plugin (:mod:`ottla.tools.connect.plugin`) selects, publishes and watches the tables.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Decides whether a connector needs attention, for commands, health checks and metrics alike."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 from typing import Final

@@ -5,8 +5,6 @@ PostgreSQL stores its warnings among its offsets; for another cluster, the worke
 topics when it is asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ seconds after its first failure, and the delay doubles with each further failure
 disk) clear without notice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -8,8 +8,6 @@ A setting is secret if its connector declares it a password, if its name says so
 contains credentials, as an address can.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Callable, Collection, Iterable, Mapping

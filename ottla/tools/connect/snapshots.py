@@ -4,8 +4,6 @@ A request is part of the connector's settings, and the task stores its progress 
 ``TableSnapshot.java`` explains how a table is copied again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final

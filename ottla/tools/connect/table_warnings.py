@@ -1,7 +1,5 @@
 """Reads the warnings that ``TableWatch.java`` stores about tables that it cannot follow."""
 
-from __future__ import annotations
-
 from ottla.tools.connect.postgres import Offsets, stored_state
 
 

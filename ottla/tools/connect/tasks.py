@@ -1,7 +1,5 @@
 """State of connectors and tasks as a worker reports it, and why one failed, in a sentence."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Java does not exit when its parent is killed. So it is started by a shell, which
 background, and tells Java to stop when the pipe's writer has exited.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A client for the REST interface of a Kafka Connect worker."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

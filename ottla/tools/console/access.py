@@ -1,7 +1,5 @@
 """Users and the rules of access control: list, add, remove and test them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from ipaddress import ip_address

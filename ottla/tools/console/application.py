@@ -1,7 +1,5 @@
 """The console as an ASGI application: its routes, authentication and error pages."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Pages of brokers: their load, the metadata quorum, and the settings with their descriptions."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict

@@ -16,8 +16,6 @@ be too large is read again as a smaller one. So is one whose records take too lo
 their schemas, which is slower by far than searching bytes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """Line charts, by default of the last hour: the points of each line and the labels of both axes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple

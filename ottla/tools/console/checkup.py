@@ -4,8 +4,6 @@ The checks read all topics and groups, so their result is cached per user. They 
 user loads the page, when brokers or replicas change, and otherwise at a pace set by their cost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Hashable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The console's connections and caches: one set per user, closed when the user has left."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple

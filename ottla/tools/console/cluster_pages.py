@@ -1,7 +1,5 @@
 """The routes of the pages about the cluster itself."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Table rows for topics and brokers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple

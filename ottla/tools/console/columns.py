@@ -1,7 +1,5 @@
 """The columns of a list of records, and the links that add and remove them."""
 
-from __future__ import annotations
-
 import csv
 import io
 from itertools import islice

@@ -1,7 +1,5 @@
 """Shell commands that print what a page shows. Everything that users typed is quoted."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ A worker has no users. So the console shows connectors to users that may describ
 changes them for those that may alter it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Decodes the records of one request with the viewer's schema registry."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing

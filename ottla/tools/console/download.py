@@ -5,8 +5,6 @@ that breaks off lacks bytes that the response has announced. Larger results are 
 ``ottla consume --output``, which writes the same file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import time

@@ -1,7 +1,5 @@
 """Encodes what a user has typed into a form by the schemas of its topic."""
 
-from __future__ import annotations
-
 from ottla.client.admin.contracts import contract_calls
 from ottla.client.schemas.topic_schemas import TopicSchemas
 from ottla.common.schemas.codec.framing import Part, prefix_of

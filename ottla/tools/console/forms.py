@@ -29,8 +29,6 @@ input or put another row under the pointer, and then says that it has paused. It
 by its links and hidden fields.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

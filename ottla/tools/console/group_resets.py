@@ -1,7 +1,5 @@
 """Resets a group's offsets: a preview first, then a commit of exactly the previewed offsets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

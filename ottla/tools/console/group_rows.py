@@ -1,7 +1,5 @@
 """Consumer groups as table rows, each with a status that says whether it needs attention."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 

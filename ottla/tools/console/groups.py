@@ -4,8 +4,6 @@ A short list is measured for every page. A long one is sorted and filtered by th
 checks, which covers all groups, and only the rows that are shown are measured again.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ A reverse proxy may send the broker's address as ``Host``. Then a form is taken 
 a name in ``http.console.hosts``, or is a known name that the browser or the proxy confirms.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple

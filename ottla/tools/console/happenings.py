@@ -1,7 +1,5 @@
 """Recent changes of the cluster, as sentences."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The forms that change a queue's jobs and dead letters. Each acts on what its page showed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Pages of a queue's jobs: a list per state, and one job."""
 
-from __future__ import annotations
-
 import time
 from typing import Final, cast
 

@@ -4,8 +4,6 @@ The index has committed records only, and in a compacted topic only each key's l
 bytes, whereas a scan also matches the decoded form of a key that has a schema.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Whether lags grow or shrink, per partition, from the samples that an open page takes."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ password. To log out, ``console.js`` therefore logs in again as :data:`LOGGED_OU
 it, and which counts as no login.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from typing import Final

@@ -4,8 +4,6 @@ This is the only module that builds HTML from users' data. Every piece of that d
 ``markupsafe.escape``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads the record at which a group resumes in each of some partitions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """The first page: findings of ``ottla doctor``, traffic, brokers, groups and recent changes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -8,8 +8,6 @@ Searching and rendering are paced within a request, too, because users share the
 loop, and the console may share a core or even that loop with its broker.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """One request for a page: its user, its parameters, and how to render the response."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ The proxy removes the sub-path from each request, and names it in ``X-Forwarded-
 templates write their links from the root; the prefix is added here, to all of them at once.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

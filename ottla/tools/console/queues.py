@@ -1,7 +1,5 @@
 """Pages of queues: the list, and the overview of one."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Iterator, Sequence

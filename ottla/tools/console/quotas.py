@@ -1,7 +1,5 @@
 """Quotas: the limits per broker for users, clients, addresses and topics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

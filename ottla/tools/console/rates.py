@@ -1,7 +1,5 @@
 """The write rates of topics, from their sizes at two moments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """One record: view it, download it, send it again, or delete its key."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.responses import Response

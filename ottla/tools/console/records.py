@@ -4,8 +4,6 @@ The parameter ``after`` is where following continues. If more records have arriv
 lists, a row marks the gap, and links to the pages that have them.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.responses import Response

@@ -4,8 +4,6 @@ The cluster's registry applies the viewer's rights. Another registry knows only 
 credentials, so these pages show it only to users who may describe the cluster.
 """
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

@@ -9,8 +9,6 @@ in each partition. Links carry both, and the broker keeps no state for a reader.
 A partition without a position has not been read yet, for example because it was unavailable.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 The list, the download and the commands below the list all begin with the same selection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

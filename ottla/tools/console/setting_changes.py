@@ -1,7 +1,5 @@
 """Changes a setting of a topic or of brokers, after a preview if that deletes or ends anything."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.common.config.quantities import setting_text_of

@@ -3,8 +3,6 @@
 This runs on the broker's event loop, so its cost follows what is shown, not the size of a value.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

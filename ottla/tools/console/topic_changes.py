@@ -4,8 +4,6 @@ Each handler serves both the question and its confirmation (:mod:`ottla.tools.co
 topic is emptied up to the offsets at which its records were counted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -5,8 +5,6 @@ its records are counted. A long list is refreshed in the background
 (:mod:`ottla.tools.console.pace`), the second time soon, because rates need two readings.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Pages of topics: the list, and the Partitions and Settings tabs of one topic."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Open transactions: list them, and abort one that hangs."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

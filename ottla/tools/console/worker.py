@@ -5,8 +5,6 @@ The registry checks schemas in another process, so that a search and a registrat
 each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final

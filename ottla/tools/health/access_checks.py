@@ -1,7 +1,5 @@
 """Checks of logins, rules, quotas and super users. Findings name no user, for bug reports."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress

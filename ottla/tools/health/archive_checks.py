@@ -1,7 +1,5 @@
 """Checks of the archive, from what the leaders of its partitions report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.client.admin.sizes import describe_uploads

@@ -1,7 +1,5 @@
 """Checks that continuous backups, if the cluster has any, are still being created."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The list of checks. Each is a pure function of the facts."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks of what clients do: groups, queues and transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks of the cluster as a whole: replicas, leaders, the quorum, settings, versions."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Data that is unavailable, or that the user may not see, is left out and listed i
 Groups, queues, transactions and settings are requested in pages, so all of them are checked.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter, defaultdict

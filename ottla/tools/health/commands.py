@@ -1,7 +1,5 @@
 """Puts names that users chose into the commands of findings, which are copied to a shell."""
 
-from __future__ import annotations
-
 import shlex
 
 

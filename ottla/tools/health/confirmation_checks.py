@@ -1,7 +1,5 @@
 """Checks of what peers have not confirmed: why a broker keeps data that it would delete."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.model.confirmation import Confirmation

@@ -1,7 +1,5 @@
 """Checks of Kafka Connect: a missing worker, and the problems of its connectors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ A worker's REST port is usually closed to other machines. But the cluster knows 
 in their group, and their status topic has the last state of each connector.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Checks whether brokers have memory left for new groups and transactional ids."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

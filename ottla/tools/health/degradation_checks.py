@@ -1,7 +1,5 @@
 """Checks of degraded machines: brokers that are demoted, and delays that no demotion removes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks of disks: failures, damage, free space and inodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

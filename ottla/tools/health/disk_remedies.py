@@ -7,8 +7,6 @@ and states what it deletes. If there is none, the disk must grow.
 Sizes of parts of a log are estimates: they assume that its records have the same size.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Brokers that share a disk, as those of ``ottla up`` do, are added up. Space that
 accounts for belongs to other files.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks that erasures are completed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

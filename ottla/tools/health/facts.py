@@ -3,8 +3,6 @@
 Data that is unavailable stays empty, with the reason in :attr:`Facts.unseen`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final

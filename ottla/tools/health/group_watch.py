@@ -3,8 +3,6 @@
 ``ottla doctor`` looks twice, a few seconds apart. The console looks at every page load.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple

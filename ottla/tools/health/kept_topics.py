@@ -1,7 +1,5 @@
 """Decides whether advice may delete records of a topic. In doubt, it may not."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.config.mirroring import is_mirrored

@@ -1,7 +1,5 @@
 """Checks of key indexes, from what each replica reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.model.wording import named

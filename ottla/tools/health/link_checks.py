@@ -1,7 +1,5 @@
 """Checks of the links from followers to their leaders, from what each follower reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks of the brokers' load, and of several brokers on one machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks of machines: clocks, files, memory, and whether clients reach the brokers."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final

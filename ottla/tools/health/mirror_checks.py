@@ -1,7 +1,5 @@
 """Checks of mirrors, from what the leaders of their copies report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

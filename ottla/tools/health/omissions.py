@@ -4,8 +4,6 @@ What the user may not see, or what an older broker does not offer, is only liste
 omission may hide a problem that the user expects to be told of, so it is also a finding.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final

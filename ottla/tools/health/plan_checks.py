@@ -1,7 +1,5 @@
 """Compares a cluster with the plan that ``ottla server`` has installed it from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks whether brokers forget idempotent producers early."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -4,8 +4,6 @@ A text value can hold a secret, such as a password in a URL. It is shown only if
 known to be harmless, so a setting of a later version is withheld.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

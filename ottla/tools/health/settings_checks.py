@@ -1,7 +1,5 @@
 """Checks of brokers' settings: against each other, the cluster's size and the topics'."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks of ``max.topic.bytes``, from what the leaders report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from ottla.client.admin.size_limits import TopicUsage, topic_usage

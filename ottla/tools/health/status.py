@@ -9,8 +9,6 @@ operator must choose a leader if no complete replica returns. *Under-replicated*
 in-sync replicas, or a leader whose disk takes no records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence

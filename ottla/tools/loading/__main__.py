@@ -1,7 +1,5 @@
 """The child process of a loader's task. It exits when the task closes its standard input."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from contextlib import closing

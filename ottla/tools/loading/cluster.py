@@ -1,7 +1,5 @@
 """The loader's own connection to its cluster, by gRPC, as the worker's user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, Protocol
 

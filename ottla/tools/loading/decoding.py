@@ -1,7 +1,5 @@
 """Decodes the keys and values of records, as JSON or by their schemas."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Mapping

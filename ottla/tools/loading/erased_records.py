@@ -1,7 +1,5 @@
 """Keeps erased records from being loaded while the replicas still have them."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections import defaultdict

@@ -8,8 +8,6 @@ whatever followed an erasure is then loaded again. If their columns cannot show 
 selects them, they are all loaded again, provided that the topic still has them.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

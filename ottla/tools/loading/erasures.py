@@ -6,8 +6,6 @@ erasures. From then on it omits their records (``erased_records.py``). Then it d
 restored has a lower count again, and the erasures are repeated.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping

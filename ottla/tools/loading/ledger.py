@@ -6,8 +6,6 @@ also if the destination is restored from a backup. ``Loads.java`` reads the prob
 All tables of the schema are created at once, because ``pg_restore --clean`` fails at a later one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -5,8 +5,6 @@ pauses only its own topic, and the loss of the connection pauses all. A paused t
 after a few seconds, from the offsets that the destination then has.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import defaultdict

@@ -4,8 +4,6 @@ The task sends a :class:`Start`, and then a :class:`Batch` at least once per sec
 :class:`Reply`.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 

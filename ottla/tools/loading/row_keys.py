@@ -1,7 +1,5 @@
 """Decides which row of its table a record is about."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence

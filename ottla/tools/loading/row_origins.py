@@ -5,8 +5,6 @@ A table with a row per record has columns for those. Any other keeps the columns
 they are stored here, in the transaction of the rows.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from psycopg import Connection

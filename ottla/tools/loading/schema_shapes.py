@@ -1,7 +1,5 @@
 """The columns of a record with an Avro, Protobuf or JSON schema. Nested values become ``jsonb``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import date, time, timedelta

@@ -5,8 +5,6 @@ producer, whose id may be another's in this cluster. Empty batches stand for all
 aborted records, markers, and what compaction or retention has removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct

@@ -12,8 +12,6 @@ The copier recovers from nothing. After any failure it drops the partition's :cl
 all that is queued, and :mod:`ottla.tools.mirror.following` starts a new one at the copy's end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import defaultdict, deque

@@ -1,7 +1,5 @@
 """Failures of a mirror. They are never sent to a client, so they have no code."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.client.group_offsets import OffsetAndMetadata

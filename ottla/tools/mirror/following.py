@@ -6,8 +6,6 @@ start, after a failure on either side, and under a new leader. It reads the copy
 the source continues there, and stores the leader's epoch before anything is read from that leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final

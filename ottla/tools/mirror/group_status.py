@@ -1,7 +1,5 @@
 """Decides whether a group continues in a copy exactly where it stopped at the source. No I/O."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from enum import Enum

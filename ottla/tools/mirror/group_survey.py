@@ -1,7 +1,5 @@
 """Reads the groups of some copies from both clusters. A group's failure affects only its topics."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

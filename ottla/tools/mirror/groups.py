@@ -7,8 +7,6 @@ whatever it has not committed within :data:`FRESH_S` of reading it, and a promot
 If a group has too many topics for that time, its offsets are read again for the remaining ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping

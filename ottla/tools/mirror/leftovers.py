@@ -1,7 +1,5 @@
 """Finds the state that a mirror cannot copy: that of share groups, and scheduled records."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Collection

@@ -5,8 +5,6 @@ source's offsets. If no offset has a record in both clusters, it must reach the 
 have settings of its own, as every copy has and no automatically created topic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

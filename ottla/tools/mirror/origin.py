@@ -5,8 +5,6 @@ leader's log. Before a later leader is read, it is asked where the stored epoch 
 If that is before the copy's end, the source has lost records that the copy has.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import Enum

@@ -1,7 +1,5 @@
 """Says, before anything is created, what cannot be copied and whether the data fits."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ an interrupted promotion can be repeated. It cannot lock the source: a producer 
 those seconds can still write there. One more look afterwards shows if it already has.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 Every failure is retried for ever. Each problem is announced once, and again after ten minutes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

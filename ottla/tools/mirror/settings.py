@@ -1,7 +1,5 @@
 """Chooses the topics to copy, and the settings of a copy. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """What a mirror reads from its source. Nothing here changes the source."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple, Protocol
 from uuid import UUID

@@ -1,7 +1,5 @@
 """How far the copies are from their source, and what blocks their promotion. No I/O."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

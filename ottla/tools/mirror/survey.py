@@ -1,7 +1,5 @@
 """Reads the state of some copies from both clusters. It changes neither, and needs no mirror."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """The copies in this cluster, and the requests that change them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

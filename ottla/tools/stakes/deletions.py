@@ -1,7 +1,5 @@
 """The stakes of deleting topics, groups, offsets and jobs, and of aborting transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The stakes of the settings that decide whether a group or a queue can lose records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

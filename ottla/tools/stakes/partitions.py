@@ -1,7 +1,5 @@
 """The stakes of adding partitions, after which most keys map to another one."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The stakes of changing the settings of a topic, of one broker, of all brokers, or of a group."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

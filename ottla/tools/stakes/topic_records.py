@@ -1,7 +1,5 @@
 """Counts the records that risks affect, and words the stakes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import ceil
 from typing import Final

@@ -1,7 +1,5 @@
 """The rules for what a topic keeps or guarantees less after a change of its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import inf
 from typing import Final, Literal, NamedTuple

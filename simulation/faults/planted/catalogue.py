@@ -4,8 +4,6 @@ Each is a faulty variant of a component, which :class:`~simulation.machines.mach
 substitutes for the real one without changing it. All of these bugs have occurred in real systems.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final

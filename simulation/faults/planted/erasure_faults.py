@@ -1,7 +1,5 @@
 """The planted faults of erasures, each with the invariant that finds it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final

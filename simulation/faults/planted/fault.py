@@ -1,7 +1,5 @@
 """Describes a fault that is planted on purpose, and the small cluster that most are sought in."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Planted bugs of backups."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from ottla.client.offset_lookup import LATEST

@@ -3,8 +3,6 @@
 :mod:`simulation.faults.planted.catalogue` explains and lists all planted bugs.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from operator import attrgetter

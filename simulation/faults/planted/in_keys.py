@@ -1,7 +1,5 @@
 """Leaders of keys that each lack one safeguard."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from typing import Final

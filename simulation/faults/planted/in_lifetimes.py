@@ -1,7 +1,5 @@
 """The planted faults of clocks, settings and full disks, each with the invariant that finds it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Planted bugs of mirrors and their copies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final

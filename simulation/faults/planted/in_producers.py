@@ -1,7 +1,5 @@
 """A planted bug of idempotent producers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ottla.storage.log.producer_state import ProducerStates, _Producer

@@ -1,7 +1,5 @@
 """A planted bug of Publish."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ottla.common.record.batch import BatchHeader

@@ -1,7 +1,5 @@
 """Planted bugs in the delivery of share groups."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts

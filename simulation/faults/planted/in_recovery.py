@@ -1,7 +1,5 @@
 """The planted faults of the archive's repair, and of the restore from an archive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final

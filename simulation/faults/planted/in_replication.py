@@ -1,7 +1,5 @@
 """Planted bugs of replicas and their disks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

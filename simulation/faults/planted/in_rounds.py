@@ -1,7 +1,5 @@
 """Planted bugs of followers that acknowledge rounds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.broker.wiring import BrokerParts

@@ -1,7 +1,5 @@
 """Planted bugs of scheduled records."""
 
-from __future__ import annotations
-
 from ottla.broker.wiring import BrokerParts
 from ottla.cluster.coordination.scheduling.schedule import Schedule
 from ottla.coordinator.scheduling.entries import entry_digest

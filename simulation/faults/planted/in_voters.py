@@ -3,8 +3,6 @@
 There is one for each rule of :mod:`ottla.controller.raft.voter_changes`, and one for slow voters.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from ottla.broker.wiring import BrokerParts

@@ -1,7 +1,5 @@
 """The planted faults of keys, each with the invariant that finds it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The planted faults of queues, each with the profile and the invariants that find it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The production admin client, and the gRPC services that it calls, on the simulated network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final

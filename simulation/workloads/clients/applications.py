@@ -5,8 +5,6 @@ may still be served, even much later. An *application* runs one client after ano
 killed, shuts down cleanly, or hangs until a successor is started, and then competes with it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

@@ -9,8 +9,6 @@ of :mod:`simulation.workloads.clients.members`, and one more:
 ================  =================================================================================
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from ottla.cluster.api.services import Services

@@ -1,7 +1,5 @@
 """The requests of simulated clients, as values, without encoding."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The clients that write and read the records of people, and the operator who erases them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ response may still be applied, even after a later commit, so from then on its of
 the last acknowledged one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

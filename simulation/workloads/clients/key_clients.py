@@ -1,7 +1,5 @@
 """The simulated clients of a topic with a key index: the production ``Keys``, and producers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ A few keys are contested. Others are written so rarely that only the index's fil
 ``ListedOnce``: a listing has no key twice, and omits none that existed throughout.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

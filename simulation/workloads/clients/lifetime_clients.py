@@ -1,7 +1,5 @@
 """Clients that leave something with the cluster for a time, and expect to find it again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import count
 from typing import Any, Final

@@ -11,8 +11,6 @@ takes longer than its session timeout, it is replaced, and finds out at its next
 =========================  =====================================================================
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The clients around a copy: the production mirror and promotion, a producer, and a group."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

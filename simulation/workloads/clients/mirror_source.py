@@ -3,8 +3,6 @@
 So every fault hits both sides. Like a Kafka broker, it leaves aborted records to the mirror.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, cast

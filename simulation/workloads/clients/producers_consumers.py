@@ -10,8 +10,6 @@ transactional topic it reads up to the last stable offset, and the records of ab
 are filtered out either by the broker or, as in Kafka's clients, by the consumer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from operator import attrgetter

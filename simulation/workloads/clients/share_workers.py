@@ -4,8 +4,6 @@ A worker has one session per broker, which stands for a connection. It abandons 
 request gets no response. The broker then notices the closed connection late, or never.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

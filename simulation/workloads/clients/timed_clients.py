@@ -1,7 +1,5 @@
 """Clients that repeat one operation, with all its retries, and note how long each takes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import cycle

@@ -7,8 +7,6 @@ epoch only once all its abandoned requests have been served or lost. Late marker
 in both versions.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A tombstone has no value, so it carries its identity in a header.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import RecordBatch

@@ -1,7 +1,5 @@
 """A server on a free port in front of services that keep everything in lists."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import grpc

@@ -1,7 +1,5 @@
 """Services that keep everything in lists, for a server in front of them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import (
     AsyncGenerator,

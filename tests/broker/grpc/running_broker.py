@@ -1,7 +1,5 @@
 """A whole broker in this process, on a simulated disk, behind a real port."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Topics, configs and the cluster are administered and described as their pages say."""
 
-from __future__ import annotations
-
 import errno
 
 import grpc

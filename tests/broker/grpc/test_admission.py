@@ -1,7 +1,5 @@
 """gRPC requests are received in turns, wait for memory, and are shed when that runs out."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

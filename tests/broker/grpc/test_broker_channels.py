@@ -1,7 +1,5 @@
 """A channel is to the machine for which a name stands now, not for which it stood once."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Watching and administering the cluster: each call is translated, and ends as it should."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

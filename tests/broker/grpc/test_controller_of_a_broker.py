@@ -1,7 +1,5 @@
 """Requests to the controller and sessions with it hold over real connections, and end with them."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

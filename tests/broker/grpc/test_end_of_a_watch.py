@@ -1,7 +1,5 @@
 """A watch that ends with its broker lets the message that is under way pass first."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any, cast

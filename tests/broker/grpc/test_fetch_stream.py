@@ -1,7 +1,5 @@
 """A fetch stream sends what is readable, within the credit granted, where the client steers it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import grpc

@@ -1,7 +1,5 @@
 """Where a reader is, and whether it may read from a follower, passes the server both ways."""
 
-from __future__ import annotations
-
 from ottla.broker.grpc import convert
 from ottla.cluster.api.services import PartitionFetched
 from ottla.model.ids import BrokerId, Offset, TopicPartition

@@ -1,7 +1,5 @@
 """A running broker coordinates groups for clients of ``ottla.v1.Groups``."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from time import monotonic

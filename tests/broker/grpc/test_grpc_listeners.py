@@ -1,7 +1,5 @@
 """A gRPC client gets the addresses of the listener that it uses, in every answer."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every method of ``ottla.v1.Log`` does what its page says, against a whole broker."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import time

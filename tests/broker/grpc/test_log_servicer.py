@@ -1,7 +1,5 @@
 """The server translates the log's methods faithfully, both ways."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import grpc

@@ -1,7 +1,5 @@
 """A produce stream appends in the order sent, answers in that order, and holds a bounded amount."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

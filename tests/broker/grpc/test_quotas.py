@@ -1,7 +1,5 @@
 """gRPC clients are held back that take too much of the broker's time, or too many connections."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A follower on the network is served as one in this process, or gets the reason why not."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

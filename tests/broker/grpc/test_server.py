@@ -1,7 +1,5 @@
 """The server reports errors in a form that programs can read, and stops in order."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import importlib

@@ -1,7 +1,5 @@
 """Records in messages: no answer is larger than a message, and none is lost or repeated."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

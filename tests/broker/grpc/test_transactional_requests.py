@@ -1,7 +1,5 @@
 """Requests say in which transaction they write, and whether they want what is certain only."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.broker.grpc import convert

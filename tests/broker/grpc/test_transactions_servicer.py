@@ -1,7 +1,5 @@
 """The gRPC API of transactions means what the service says."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import grpc

@@ -1,7 +1,5 @@
 """A client gets the address of the listener that it came through, and one it can use."""
 
-from __future__ import annotations
-
 import json
 from io import StringIO
 from typing import Any

@@ -1,7 +1,5 @@
 """What a broker says that it serves is what clients of all ages look for, and nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

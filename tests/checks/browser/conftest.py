@@ -4,8 +4,6 @@
 for what they name, so no test has to. A test fails if a script of the page failed, or was refused.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

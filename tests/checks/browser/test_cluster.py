@@ -1,7 +1,5 @@
 """The views of the cluster do their work in a browser, a broker being killed in the middle."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """In a browser, a form acts once and on what was shown, and a refresh does not get in the way."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.blocking import Admin, Producer

@@ -1,7 +1,5 @@
 """A group is looked at and moved in a browser, but not under its members."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

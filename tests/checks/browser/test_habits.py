@@ -1,7 +1,5 @@
 """What people come for is done in a browser: a record, a group that stopped, a full disk."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

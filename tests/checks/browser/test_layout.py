@@ -1,7 +1,5 @@
 """Pages fit a telephone, begin with the keyboard, and cope with many topics."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client import NewTopic

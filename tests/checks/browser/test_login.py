@@ -1,7 +1,5 @@
 """A user finds the first password, logs out, and logs in as another user."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.blocking import Admin

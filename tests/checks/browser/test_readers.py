@@ -1,7 +1,5 @@
 """Groups, queues and transactions in a browser, with data that is not tidy."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import confluent_kafka

@@ -1,7 +1,5 @@
 """Records are searched, followed, written and sent again in a browser, one broker being killed."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

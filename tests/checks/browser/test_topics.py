@@ -1,7 +1,5 @@
 """Topics are created, changed, enlarged, emptied and deleted in a browser, after it says how."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

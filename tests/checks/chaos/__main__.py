@@ -12,8 +12,6 @@ Without a container engine, the first command runs on processes, which allow few
 and reports the containers as not run (status 77).
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

@@ -4,8 +4,6 @@ Each application remembers what it was told, and starts a new client after an er
 the loss of the one before it, so besides a real member, many groups commit only once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import Counter

@@ -1,7 +1,5 @@
 """What can be done to a cluster, whatever it consists of: processes, or containers."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

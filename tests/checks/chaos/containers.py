@@ -5,8 +5,6 @@ Each broker is in two networks: in ``front`` its port is published for clients o
 clients still reach it, and it must not fool them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

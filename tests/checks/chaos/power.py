@@ -1,7 +1,5 @@
 """A cluster of processes with a disk each, whose power can be cut."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterator, Sequence

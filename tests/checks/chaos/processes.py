@@ -8,8 +8,6 @@ the others at a loopback host of its own, where proxies have the numbers of the 
 Linux has those hosts; elsewhere, add 127.0.1.1 to 127.0.1.3 to the loopback device.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -4,8 +4,6 @@ The broker is made the leader of every partition, and the requests go to its add
 no stale metadata can lead the reader to another replica.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

@@ -6,8 +6,6 @@ topic and transactions on a compacted one. The same seed chooses the same faults
 up to the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sys

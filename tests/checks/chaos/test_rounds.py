@@ -1,7 +1,5 @@
 """A run of the default length has every kind of fault, and so every kind of network cut."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The check of transactions accepts what compaction may do, and rejects each kind of fault."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.checks.chaos.transaction_history import (

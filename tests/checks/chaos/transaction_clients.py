@@ -4,8 +4,6 @@ They differ where it matters to brokers: ``ottla.client`` gets a new epoch with 
 whereas librdkafka keeps its epoch, so only the coordinator's epoch fences a late marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final

@@ -13,8 +13,6 @@ Compaction excuses a missing record in two cases only: a later committed transac
 or it is a tombstone.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ The clients block, so each runs in a thread. A producer that fails is replaced b
 transactional id, as when an application restarts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import threading

@@ -1,7 +1,5 @@
 """``docker-compose.yml`` as it stands in the repository, run for the time of some tests."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

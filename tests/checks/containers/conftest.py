@@ -1,7 +1,5 @@
 """The cluster of ``docker-compose.yml``, or the reason why there is none."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from typing import Any

@@ -6,8 +6,6 @@ So it needs every leader, at the addresses that it receives.
 Usage: exchange.py GRPC_ADDRESS KAFKA_ADDRESS [DIRECTORY_OF_CERTIFICATES]
 """
 
-from __future__ import annotations
-
 import sys
 import uuid
 from pathlib import Path

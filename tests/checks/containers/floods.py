@@ -1,7 +1,5 @@
 """Many clients at once, each of which asks a broker for much memory."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

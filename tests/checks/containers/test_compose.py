@@ -1,7 +1,5 @@
 """``docker-compose up`` is a cluster for applications here and in containers, with any leader."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

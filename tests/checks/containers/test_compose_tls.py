@@ -1,7 +1,5 @@
 """With ``docker-compose.tls.yml`` every port wants a certificate, and who has one is served."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 

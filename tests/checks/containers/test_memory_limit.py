@@ -1,7 +1,5 @@
 """A broker in a container of 512 MiB outlives floods of readers and requests, and a kill."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Brokers at the ports of a job, and what clients do to them."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -4,8 +4,6 @@ It takes five seconds to notice new targets. So all jobs and their ports are the
 and brokers come to those ports.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -13,8 +13,6 @@ With `make soak MINUTES=` below 90, the check of growth is reported as not run, 
 `make soak QUICK=1` is the short soak of a release, which asks only for the other checks.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """The cluster's settings, and what all workloads share: addresses, logins, retries and counts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence

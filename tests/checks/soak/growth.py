@@ -6,8 +6,6 @@ first third of a run is its warm-up. The peak of the last third may exceed that 
 only by a tolerance. A peak is the 95th percentile, which ignores spikes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import quantiles
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Records are numbered, and a value follows from its number. The ledger keeps only
 were sent and have not been received, so any other number that arrives is a duplicate.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from contextlib import contextmanager

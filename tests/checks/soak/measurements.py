@@ -1,7 +1,5 @@
 """Measures the brokers from outside, through ``/proc`` and their directories, and judges them."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable

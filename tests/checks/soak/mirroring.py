@@ -1,7 +1,5 @@
 """One ``ottla mirror run`` copies a topic of another cluster throughout, and is never restarted."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence

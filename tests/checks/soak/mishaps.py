@@ -3,8 +3,6 @@
 A mishap counts only if the cluster reacts as documented, and the applications continue meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

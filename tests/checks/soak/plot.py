@@ -1,7 +1,5 @@
 """Draws a run's measurements, with a panel for each measure."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from matplotlib.figure import Figure

@@ -3,8 +3,6 @@
 Their topics are limited by size, not by age, so a slow machine expires no unread record.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

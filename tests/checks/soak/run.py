@@ -1,7 +1,5 @@
 """One run: the applications, the operator's work and the mishaps, while samples are taken."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import ssl

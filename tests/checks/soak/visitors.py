@@ -7,8 +7,6 @@ of a core, so it can run for hours beside other work. It fails like the soak tes
 samples to build/visitors.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -5,8 +5,6 @@ writes records and reads them all back. Then the user, the ACLs and the topic ar
 is abandoned, as applications do, and the brokers must expire it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import ssl

@@ -1,7 +1,5 @@
 """The code keeps the habits that a linter does not know: sizes, theories, and nothing left over."""
 
-from __future__ import annotations
-
 import ast
 import io
 import re

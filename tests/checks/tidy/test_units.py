@@ -5,8 +5,6 @@ it. So the unit of each expression is worked out from the ends of names, ``_ms``
 compared with where the value goes.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Only docs/upgrading.md speaks of old releases and metadata levels: a new user needs neither."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Installs the latest release when a test first needs it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

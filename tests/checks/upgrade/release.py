@@ -8,8 +8,6 @@ runs that need the same release at the same time wait for each other.
 A copy of the files alone, or a shallow clone, does not have that commit.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -15,8 +15,6 @@ Records, offsets and transactions expire, so a sample is opened with a clock tha
 moment when it was saved.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tarfile

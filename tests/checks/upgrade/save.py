@@ -6,8 +6,6 @@ Run it once per release, and commit the new directory in ``stored``.
 :mod:`tests.checks.upgrade.samples` describes the samples.
 """
 
-from __future__ import annotations
-
 import json
 import tarfile
 import tempfile

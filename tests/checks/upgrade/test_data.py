@@ -1,7 +1,5 @@
 """This version migrates the data directories of every release, and nothing in them is missing."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

@@ -1,7 +1,5 @@
 """Brokers are upgraded one after another under load, and back, and no client notices."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack

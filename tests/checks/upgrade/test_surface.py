@@ -4,8 +4,6 @@
 changes that were made on purpose.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Versions of Ottla side by side: their brokers, and programs that run with any of them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

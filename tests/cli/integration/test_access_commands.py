@@ -1,7 +1,5 @@
 """``ottla acl``, ``ottla user`` and ``ottla quota`` against a broker with rules."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """``ottla broker`` runs a broker as settings say, and stops with its supervisor."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """``ottla up`` brings three brokers along as one, keeps them running, and takes them with it."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """What a user does at a shell works with a real broker process, and errors are reported."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

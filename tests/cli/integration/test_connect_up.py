@@ -4,8 +4,6 @@ Java is a program of these tests, which answers as Kafka Connect does; ``make de
 real one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

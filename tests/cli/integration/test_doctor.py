@@ -1,7 +1,5 @@
 """``ottla doctor`` finds groups that hang on a real broker, and its bundle has no secret."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

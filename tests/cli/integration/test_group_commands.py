@@ -1,7 +1,5 @@
 """``ottla group`` shows and resets the groups of a real broker, of either kind."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

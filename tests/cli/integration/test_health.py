@@ -1,7 +1,5 @@
 """``ottla health`` finds the broker wherever it listens, and knows whether it can decide."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

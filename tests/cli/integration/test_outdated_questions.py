@@ -1,7 +1,5 @@
 """A command does what it showed before its question, whatever happens while the user thinks."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import contextmanager

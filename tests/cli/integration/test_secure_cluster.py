@@ -1,7 +1,5 @@
 """``ottla up --secure``: a closed cluster, its administrator and its first user, in one command."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

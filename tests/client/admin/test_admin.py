@@ -1,7 +1,5 @@
 """An administrator gets plain values back, and every failure as its own class of error."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """An administrator moves partitions, elects leaders, looks after brokers, and watches it all."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

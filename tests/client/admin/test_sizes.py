@@ -1,7 +1,5 @@
 """Offsets and sizes that the asked broker does not know are asked of the partitions' leaders."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from uuid import UUID
 

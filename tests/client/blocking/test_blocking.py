@@ -1,7 +1,5 @@
 """The blocking clients keep the promises of the asyncio ones, without an event loop."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A member without an event loop keeps what it was not done with, whatever goes on behind it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Sequence

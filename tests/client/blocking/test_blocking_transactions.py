@@ -1,7 +1,5 @@
 """Transactions without an event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

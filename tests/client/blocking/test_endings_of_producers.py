@@ -1,7 +1,5 @@
 """However a program with a producer ends, it delivers its records or exits with a failure."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Each blocking client has the methods of its asyncio client, with the same parameters."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

@@ -1,7 +1,5 @@
 """A consumer hands out every record once, in order, from its starting position."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

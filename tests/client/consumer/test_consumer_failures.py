@@ -1,7 +1,5 @@
 """Reading goes on at the exact offset, without loss or repetition, whatever breaks on the way."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

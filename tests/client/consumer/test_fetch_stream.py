@@ -1,7 +1,5 @@
 """A fetch stream grants credit in good portions, and moves partitions only where that is safe."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

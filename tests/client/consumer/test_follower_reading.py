@@ -1,7 +1,5 @@
 """A reader that says where it is reads each record once, from the follower it is sent to."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

@@ -1,7 +1,5 @@
 """Nothing is committed that the application is not done with, and nothing goes back by accident."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Whatever members and coordinators do, every record is processed, and no commit passes one by."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.client.consumer.test_consumer import fill

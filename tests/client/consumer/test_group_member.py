@@ -1,7 +1,5 @@
 """A member sends what it owns whenever that may be unknown, and follows its assignment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.client.consumer.group_member import GroupMember, Subscription

@@ -1,7 +1,5 @@
 """A partition changes hands only when its reader, and who listens, are done with it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """Members of a group share partitions, and what they were not done with is read again."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

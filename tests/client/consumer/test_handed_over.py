@@ -1,7 +1,5 @@
 """A record counts as processed when the application comes back for the next, in any thread."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client.consumer.delivered import DeliveredRecords, DeliveredToThread

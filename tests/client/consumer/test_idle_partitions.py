@@ -1,7 +1,5 @@
 """The cost of reading a record does not grow with the number of partitions that are idle."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.consumer.consumer import Consumer

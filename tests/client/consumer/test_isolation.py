@@ -1,7 +1,5 @@
 """A reader of committed transactions sees each as a whole, or nothing of it."""
 
-from __future__ import annotations
-
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.producer.producer import Producer
 from ottla.model.ids import TopicPartition

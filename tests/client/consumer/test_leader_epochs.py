@@ -1,7 +1,5 @@
 """Commits carry leader epochs, and a consumer skips no record after its log was truncated."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.consumer.read_epochs import EPOCHS_MAX, ReadEpochs

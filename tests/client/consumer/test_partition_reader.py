@@ -1,7 +1,5 @@
 """A partition's records reach the application once, in order, from the position on."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.consumer.partition_reader import PartitionReader

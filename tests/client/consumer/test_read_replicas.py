@@ -1,7 +1,5 @@
 """A name that a leader gave counts while it can be true, and not after the follower failed."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.cluster_metadata import ClusterMetadata, PartitionLeader

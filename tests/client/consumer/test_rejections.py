@@ -1,7 +1,5 @@
 """A refusal reaches the application once, again while it lasts, and not after it is over."""
 
-from __future__ import annotations
-
 from ottla.client.consumer.rejections import REPEAT_MS, Rejections
 from ottla.model.errors import TopicAuthorizationError
 

@@ -1,7 +1,5 @@
 """``unsubscribe()`` ends reading and membership, and the consumer can be used again."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Records wait in batches that are closed by size, by time or by need, within a bounded memory."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """A batch that is too large is sent in halves, in its place, and each record has its own fate."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

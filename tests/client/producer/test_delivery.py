@@ -1,7 +1,5 @@
 """A batch and the handles of its records."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, wait_for_outcome

@@ -1,7 +1,5 @@
 """Each record is acknowledged, or its failure reaches the program; an invalid one fails alone."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Batches of a partition are settled once, in order, whatever the broker answers or does not."""
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A producer delivers what it is given: once, in order, where it belongs, within its memory."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every acknowledged record is in the log once and in order, whatever fails on the way."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

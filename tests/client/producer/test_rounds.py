@@ -1,7 +1,5 @@
 """A producer works in rounds: many small records share a request, and none waits without need."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client.producer.producer import Producer

@@ -3,8 +3,6 @@
 The broker is a queue in memory, and the tests count turns of the event loop instead of time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """What a producer sends in a transaction counts together or not at all, whatever fails."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from itertools import repeat

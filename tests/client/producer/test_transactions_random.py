@@ -1,7 +1,5 @@
 """Transactions through failures drawn at random: each ends as its producer was answered."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

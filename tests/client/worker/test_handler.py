@@ -1,7 +1,5 @@
 """What a job's function does, and how it is annotated, determines its value and its outcome."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import suppress

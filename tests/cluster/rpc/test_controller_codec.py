@@ -1,7 +1,5 @@
 """What one broker asks of the controller, and is answered, arrives unchanged at another."""
 
-from __future__ import annotations
-
 from typing import Any, Final, get_args
 
 import pytest

@@ -1,7 +1,5 @@
 """With mutual TLS the controller serves brokers alone, and each only as itself."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

@@ -4,8 +4,6 @@ During an upgrade, brokers of two versions ask each other's controller. The byte
 once and stay: a message may gain a field, and nothing else.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, get_args
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Brokers ask each other about transactions as if the other's services were their own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Every topic setting has one row, and a value is what its row says or is refused by name."""
 
-from __future__ import annotations
-
 import re
 from typing import get_type_hints
 

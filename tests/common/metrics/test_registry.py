@@ -1,7 +1,5 @@
 """What is counted and sampled appears on the page, under documented names, once."""
 
-from __future__ import annotations
-
 import re
 
 from ottla.common.metrics.registry import OK, BrokerMetrics

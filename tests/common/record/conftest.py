@@ -1,7 +1,5 @@
 """What the whole directory needs before its modules are imported."""
 
-from __future__ import annotations
-
 import importlib
 import warnings
 

@@ -1,7 +1,5 @@
 """A broker reads, checks and re-stamps a batch by its header alone."""
 
-from __future__ import annotations
-
 from struct import pack_into
 
 import pytest

@@ -1,7 +1,5 @@
 """A builder knows its size to the byte, fills up to its bound, and builds what was put in."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The checksum is the one that released brokers have written, and that Kafka's clients expect."""
 
-from __future__ import annotations
-
 from random import Random
 
 import crc32c as released

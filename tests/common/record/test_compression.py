@@ -1,7 +1,5 @@
 """What is compressed comes back, others can read it, and nothing expands past the bound."""
 
-from __future__ import annotations
-
 import gzip
 import random
 import zlib

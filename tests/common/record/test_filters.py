@@ -1,7 +1,5 @@
 """Records are found by key, text, header and field of a JSON value, whoever encoded them."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

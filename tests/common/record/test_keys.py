@@ -1,7 +1,5 @@
 """Keys, ends and timestamps of records are found without making an object of each record."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -4,8 +4,6 @@ aiokafka brings all codecs along. kafka-python needs a package for each of snapp
 where one is not installed, only that codec's exchange with kafka-python is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 

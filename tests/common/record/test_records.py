@@ -1,7 +1,5 @@
 """Whatever a batch claims, reading it yields sound records or ends with one of two errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import pack_into
 

@@ -1,7 +1,5 @@
 """A batch made from another keeps everything but what had to change."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import BatchHeader, RecordBatch, crc_matches, with_header

@@ -1,7 +1,5 @@
 """The first sampled trace of a batch is found in its bytes, with a bound on the work."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import RecordBatch

@@ -1,7 +1,5 @@
 """A broker appends what a client may send, and says exactly why it refuses anything else."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import RecordBatch, TimestampType, with_header

@@ -1,7 +1,5 @@
 """Zig-zag numbers come back as they went in, in the fewest bytes, and damaged ones are refused."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

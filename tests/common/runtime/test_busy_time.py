@@ -1,7 +1,5 @@
 """Only the steps of an awaitable count, not its waits; all else is as with ``await``."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """The real and the simulated disk keep every promise of the FileSystem port that a test can see."""
 
-from __future__ import annotations
-
 import errno
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A future that fails when it is not awaited any more causes no complaint."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections.abc import Callable

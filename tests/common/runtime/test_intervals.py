@@ -1,7 +1,5 @@
 """What recurs is done at whole multiples of its interval."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.runtime.intervals import beat_after_s

@@ -1,7 +1,5 @@
 """The words for addresses mean the same on every port of a broker."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

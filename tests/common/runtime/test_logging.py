@@ -1,7 +1,5 @@
 """A diagnostic is one line that a person and a program can read, whatever its values hold."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

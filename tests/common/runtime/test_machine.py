@@ -1,7 +1,5 @@
 """A process says what the kernel knows of its machine, and nothing where no such kernel is."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

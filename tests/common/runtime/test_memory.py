@@ -1,7 +1,5 @@
 """A process that keeps what it freed does not pay for the same pages again and again."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

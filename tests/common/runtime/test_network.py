@@ -1,7 +1,5 @@
 """The gateway is an address, or it is not known."""
 
-from __future__ import annotations
-
 import ipaddress
 
 from ottla.common.runtime.network import default_gateway

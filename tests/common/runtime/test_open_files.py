@@ -1,7 +1,5 @@
 """Any number of files stay open with few descriptors, and no user of them notices."""
 
-from __future__ import annotations
-
 import errno
 import threading
 from pathlib import Path

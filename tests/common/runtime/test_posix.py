@@ -1,7 +1,5 @@
 """The real disk's end of the port survives short writes, late closes and other processes."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -1,7 +1,5 @@
 """A waiting request wakes once: when its condition is reached, it fails, or its time is up."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

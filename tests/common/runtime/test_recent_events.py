@@ -1,7 +1,5 @@
 """The events that a broker keeps for bug reports are bounded, and quote nothing private."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests of all connections together take the memory that they may, and none waits for ever."""
 
-from __future__ import annotations
-
 from ottla.common.runtime.request_memory import Claim, RequestMemory
 
 

@@ -1,7 +1,5 @@
 """Responses together stay within their memory, and every reader gets its turn or an error."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """No task of the broker ends unnoticed, and stopping them takes a bounded time."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

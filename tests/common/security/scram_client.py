@@ -1,7 +1,5 @@
 """A client of SCRAM-SHA-256 without SASLprep, like Kafka's, whose messages a test can vary."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """TLS credentials for a test's gRPC server, made by the code that makes a broker's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import grpc

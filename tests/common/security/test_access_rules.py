@@ -1,7 +1,5 @@
 """Rules decide as Kafka's do: deny first, and who may do something may see it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

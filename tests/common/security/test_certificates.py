@@ -1,7 +1,5 @@
 """Certificates of our own authority are valid for the named client or broker, and no other."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager

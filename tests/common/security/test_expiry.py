@@ -1,7 +1,5 @@
 """The end of a broker's certificates is reported in time, and when it has come."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

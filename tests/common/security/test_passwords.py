@@ -1,7 +1,5 @@
 """Passwords are checked without telling who has one."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from concurrent.futures import ThreadPoolExecutor

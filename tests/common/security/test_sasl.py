@@ -1,7 +1,5 @@
 """A SASL exchange names a user only after that user's current password was proved."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -3,8 +3,6 @@
 The certificates are made afresh by the ``openssl`` command, so that none expires in the tree.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A token is accepted only if its provider signed it for this cluster, and until it expires."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """Trouble at the token provider affects only tokens of unknown keys, and these can be retried."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import itertools

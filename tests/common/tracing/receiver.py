@@ -1,7 +1,5 @@
 """A collector on loopback: takes spans by OTLP, over HTTP and over gRPC, and keeps them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

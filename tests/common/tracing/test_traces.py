@@ -1,7 +1,5 @@
 """One trace follows a record from producer through broker to consumer, and only when asked to."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -5,8 +5,6 @@ Each must be read or refused with MalformedError, within 50 ms of CPU. What fail
 its seed, which makes it again.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import sys

@@ -4,8 +4,6 @@ kio is another implementation of the same definitions, written by others and tes
 against Kafka's own; it says what the bytes should be.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import types

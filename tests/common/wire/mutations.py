@@ -1,7 +1,5 @@
 """Frames as they should not be, made from frames as they should be."""
 
-from __future__ import annotations
-
 from random import Random
 
 INTERESTING = (b"\x00", b"\x7f", b"\x80", b"\xff", b"\xff\xff\xff\xff", b"\x7f\xff\xff\xff")

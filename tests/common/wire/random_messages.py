@@ -1,7 +1,5 @@
 """Messages of ours, made at random from their own tables."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from random import Random
 from typing import Any, NamedTuple

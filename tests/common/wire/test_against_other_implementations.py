@@ -1,7 +1,5 @@
 """Every message of every version is, byte for byte, what two other implementations make of it."""
 
-from __future__ import annotations
-
 import importlib
 from typing import Any
 

@@ -1,7 +1,5 @@
 """One object serves all versions: each writes what it has and reads it back, and no more."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 from uuid import UUID

@@ -1,7 +1,5 @@
 """A frame is a size, a header of the right version and a message, and a wrong one is recognised."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire import frames

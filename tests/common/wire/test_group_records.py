@@ -1,7 +1,5 @@
 """The records of ``__consumer_offsets`` have the bytes that Kafka's own brokers write and read."""
 
-from __future__ import annotations
-
 from random import Random
 from uuid import UUID
 

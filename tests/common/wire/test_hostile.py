@@ -3,8 +3,6 @@
 The cases are those by which other implementations were brought down, or to a halt.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import time

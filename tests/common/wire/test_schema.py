@@ -1,7 +1,5 @@
 """Messages are plain values with the defaults of Kafka's schema, imported one by one."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

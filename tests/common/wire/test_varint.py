@@ -1,7 +1,5 @@
 """Unsigned varints are read as they are written, and no others are read."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.malformed import MalformedError

@@ -4,8 +4,6 @@ Whatever a test does, three things are checked at once: no two leaders in one te
 at which two nodes applied different entries, and no index applied twice by one state.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

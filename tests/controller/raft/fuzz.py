@@ -5,8 +5,6 @@ is started and linked, and within thirty seconds of virtual time all must have o
 contains every acknowledged entry, none of them twice.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Messages wait in a queue for each direction until a test delivers them, so a tes
 is slow. Cutting a link loses what was under way. Used by the hardened and the stock engine.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable
 from itertools import count

@@ -5,8 +5,6 @@ than the real one promises; snapshots go to real files, as that is built in. Not
 it is touched.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A follower takes entries back only where they conflict, and never what is committed."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.raft.append_rules import (

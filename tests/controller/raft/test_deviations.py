@@ -4,8 +4,6 @@ One test, or a few, for each of d01 to d20 in the review of pysyncobj; every one
 schedule that was found to break the stock package.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """One leader a term, chosen by a majority, and not disturbed while it is alive."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.raft.consensus import Role

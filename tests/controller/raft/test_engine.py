@@ -1,7 +1,5 @@
 """A proposal ends in one way, reported once; nothing is seen before it is durable."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

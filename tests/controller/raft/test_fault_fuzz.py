@@ -4,8 +4,6 @@
 ``OTTLA_FUZZ_FIRST_SEED=7`` begins elsewhere.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Iterator

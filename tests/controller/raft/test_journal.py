@@ -1,7 +1,5 @@
 """What the journal has synced is there when it is opened again, and nothing else is."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A node that is killed in full load has, when it is started again, all that it acknowledged."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

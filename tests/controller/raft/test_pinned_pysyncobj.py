@@ -1,7 +1,5 @@
 """The engine knows exactly which pysyncobj it overrides, and reaches none of its unsafe parts."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import inspect

@@ -1,7 +1,5 @@
 """A leader sends each peer what it lacks, in bounded steps, and counts only what is proved."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.controller.raft.consensus import Outcome, Role

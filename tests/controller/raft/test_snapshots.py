@@ -1,7 +1,5 @@
 """A snapshot is whole or absent, on the disk and on its way to a peer."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from contextlib import suppress

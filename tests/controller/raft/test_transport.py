@@ -1,7 +1,5 @@
 """Messages of an old link are dropped, and what is sent has been made durable first."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

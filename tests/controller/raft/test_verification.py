@@ -1,7 +1,5 @@
 """A flipped bit in the files of a metadata log is found, and half a group at the end is none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

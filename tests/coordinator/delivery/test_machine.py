@@ -1,7 +1,5 @@
 """The delivery state machine: its rules one by one, and seeded runs against a per-record model."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

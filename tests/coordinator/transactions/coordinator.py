@@ -1,7 +1,5 @@
 """A coordinator of transactions with its log and a clock, all in memory and at once."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ottla.common.config.brokers.transaction_settings import TransactionSettings

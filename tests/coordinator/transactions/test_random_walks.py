@@ -4,8 +4,6 @@ Producers of both versions begin, write, end, repeat what they asked, die, or go
 has taken over. Coordinators fail over, time passes, and markers arrive late or twice.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Transactional ids are written as Kafka writes them, and read from any of its versions."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """A transaction ends once, one way, and all partitions that took part get its markers."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.brokers.transaction_settings import TransactionSettings

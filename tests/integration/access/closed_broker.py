@@ -1,7 +1,5 @@
 """A broker with a listener of each kind, users and tokens, and clients that may do wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterator

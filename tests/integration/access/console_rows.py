@@ -4,8 +4,6 @@ Kafka has no rights for connectors. Viewing them requires describe on the cluste
 them alter.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ottla.client import Producer

@@ -4,8 +4,6 @@ Methods without such a request follow the manual: describe on the cluster to loo
 alter on the cluster to change them or to abort another client's transaction.
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The rights that each route of the HTTP API requires: those of producing and consuming."""
 
-from __future__ import annotations
-
 import itertools
 
 from tests.broker.http.port.clients import connected, request

@@ -4,8 +4,6 @@ Each request is sent in its oldest and its newest version. Most are harmless whe
 they only validate, or fail later for another reason, such as an unknown member.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable, Iterator
 from typing import Any

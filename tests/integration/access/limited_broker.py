@@ -1,7 +1,5 @@
 """A ``SecuredBroker`` in a process of its own, with 512 MiB of address space."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

@@ -4,8 +4,6 @@ A write function returns the reason for a rejection, or nothing. Each uses a new
 the protocol throttles connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from contextlib import aclosing, asynccontextmanager

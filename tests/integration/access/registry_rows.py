@@ -4,8 +4,6 @@ Requests are about subjects that do not exist where that is possible, so that th
 and need no parser: anything but 403 means that the rights were sufficient.
 """
 
-from __future__ import annotations
-
 from ottla.broker.http.api.registry.routes import routes_of
 from tests.broker.http.port.clients import request
 from tests.integration.access.rights import NO_RIGHT, Row

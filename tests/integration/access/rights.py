@@ -4,8 +4,6 @@ A right is written ``"read topic"``. A requirement is written with ``and`` and `
 binds more tightly: ``"describe topic and create topic or describe topic and create cluster"``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 The user keeps its connections while its rights change, as real clients do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable, Mapping

@@ -1,7 +1,5 @@
 """Clients prove who they are, and may do what rules allow: by Kafka's protocol and by gRPC."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Brokers take new certificates while they run: for clients of both protocols, and each other."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Rules apply to open connections and streams at once, and to each part of a request separately."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

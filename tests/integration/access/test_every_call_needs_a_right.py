@@ -3,8 +3,6 @@
 The calls are made from the protocol files, so a new one that asks for no right fails here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

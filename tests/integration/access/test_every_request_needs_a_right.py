@@ -4,8 +4,6 @@ The requests are made from the table of those that are served, so a new one that
 fails here.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Iterator
 from pathlib import Path

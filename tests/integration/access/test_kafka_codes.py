@@ -1,7 +1,5 @@
 """Error codes that the ``rights`` suite of ``make compat`` has seen from Apache Kafka 4.4.0."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Both servers and the console act as the user who proved itself, while the proof holds."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Proofs of identity end, and clients go on without a loss because they prove it again in time."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

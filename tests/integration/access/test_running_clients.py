@@ -1,7 +1,5 @@
 """A client of ``ottla.client`` reports a refusal, and continues where it was when that is over."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from contextlib import suppress

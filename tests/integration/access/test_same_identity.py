@@ -1,7 +1,5 @@
 """A login is the same principal by gRPC and by both versions of Kafka's SASL handshake."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from functools import partial

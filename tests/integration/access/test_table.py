@@ -8,8 +8,6 @@ A request that carries records also needs a row with an *entrance*. Each entranc
 of internal topics, applies their quotas, and rejects oversized requests without keeping memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import random

@@ -1,7 +1,5 @@
 """With certificates configured, clients get in with the right ones, and an error otherwise."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Clients log in with tokens of an OpenID Connect provider, by both protocols."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Rules and quotas that cannot match are rejected with what was meant, or marked and removable."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 

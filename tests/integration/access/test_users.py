@@ -1,7 +1,5 @@
 """The commands and the console add and remove users safely, and report what is really in force."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cli.access.commands import acl, user

@@ -1,7 +1,5 @@
 """Who does not get in learns why in its own protocol, and the broker's log says it once."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any

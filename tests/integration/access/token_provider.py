@@ -1,7 +1,5 @@
 """A small OpenID Connect provider on loopback."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

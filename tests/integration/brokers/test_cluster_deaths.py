@@ -1,7 +1,5 @@
 """When one of three brokers dies, hangs or restarts, nothing acknowledged is lost or repeated."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """Brokers come, go and lose their disks while records are written and read, and none is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Who is cut off from the others acknowledges nothing, and shows nothing that is cut afterwards."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

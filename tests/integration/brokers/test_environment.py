@@ -1,7 +1,5 @@
 """What a company's laptop or a container platform puts into the environment does no harm."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

@@ -1,7 +1,5 @@
 """A stopping broker has others lead first, so that no request of a client fails."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """``/metrics`` of a running broker follows what its clients do."""
 
-from __future__ import annotations
-
 import re
 import urllib.request
 

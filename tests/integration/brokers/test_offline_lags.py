@@ -1,7 +1,5 @@
 """A partition without a leader affects only its own row, and is reported alike everywhere."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

@@ -1,7 +1,5 @@
 """A consumer in a rack is served by the follower there, and does not need the leader meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import urllib.request
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Apart from the intervals of the checks, all settings are defaults, and no operator acts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """One broker's disk is full for a time, another's is replaced by an empty one; writes go on."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

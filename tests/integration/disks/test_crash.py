@@ -1,7 +1,5 @@
 """A broker that is killed under load loses, repeats and reorders nothing that it acknowledged."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

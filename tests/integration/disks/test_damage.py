@@ -3,8 +3,6 @@
 The files are those of a broker that stopped well: three segments of two batches, one record each.
 """
 
-from __future__ import annotations
-
 import shutil
 import struct
 from collections.abc import Callable, Iterator

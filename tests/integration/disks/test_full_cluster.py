@@ -1,7 +1,5 @@
 """Everything but producing works on three brokers with default settings whose disks are full."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A full disk refuses records with an error that says so, and takes them again when it has room."""
 
-from __future__ import annotations
-
 import http.client
 import os
 import subprocess

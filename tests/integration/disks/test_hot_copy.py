@@ -1,7 +1,5 @@
 """Copies of the directories of running brokers can be restored as a backup."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import threading

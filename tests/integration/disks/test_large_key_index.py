@@ -1,7 +1,5 @@
 """An index of a million keys survives power cuts, and its build takes only space that is there."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The disks of the fault tests lose unsynced data in a power cut, and can be filled."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

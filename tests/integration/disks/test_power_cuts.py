@@ -1,7 +1,5 @@
 """Power cuts lose nothing that a client was told is stored, and raise no false alarm."""
 
-from __future__ import annotations
-
 import asyncio
 import mmap
 import operator

@@ -1,7 +1,5 @@
 """What xfs preallocates for a growing segment does not use up the reserve."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """A broker that is started again, with the same settings or others, goes on where it was."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

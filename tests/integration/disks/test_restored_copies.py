@@ -1,7 +1,5 @@
 """All brokers die, and one gets an older copy of its directory: it does not decide anything."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

@@ -1,7 +1,5 @@
 """One broker comes back with files that are not what it had: nothing that others have is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import struct

@@ -1,7 +1,5 @@
 """A group goes on when its coordinator dies, and what it committed never goes back."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The same with clients in three languages and more faults: ``make compat ONLY=groups``.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

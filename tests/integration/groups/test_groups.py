@@ -1,7 +1,5 @@
 """Unchanged clients of Kafka share the partitions of a topic, and go on where they were."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

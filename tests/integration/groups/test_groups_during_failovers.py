@@ -1,7 +1,5 @@
 """Default librdkafka clients leave, restart and list while controllers and coordinators change."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

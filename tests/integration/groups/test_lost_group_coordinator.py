@@ -1,7 +1,5 @@
 """librdkafka goes on committing offsets in transactions when its group's coordinator has left."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 from threading import Thread

@@ -1,7 +1,5 @@
 """A rolling deploy can change a group's protocol, and no record is repeated or skipped."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from collections import Counter

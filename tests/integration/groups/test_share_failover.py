@@ -1,7 +1,5 @@
 """A share group loses no record, and repeats no confirmed one, when a partition's leader dies."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Whatever arrives on its ports, a broker answers or hangs up, and goes on serving others."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

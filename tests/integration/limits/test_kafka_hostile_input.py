@@ -1,7 +1,5 @@
 """Whatever arrives on Kafka's port, a broker hangs up at worst, stays small, and serves others."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import re

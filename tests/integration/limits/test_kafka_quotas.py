@@ -1,7 +1,5 @@
 """Clients get as many bytes through in a second as their quotas say, by either protocol."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A broker with little memory receives large records one after another, and survives."""
 
-from __future__ import annotations
-
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial

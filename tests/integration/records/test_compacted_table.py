@@ -4,8 +4,6 @@ The broker is killed on the way, again and again. ``COMPACTED_RECORDS`` says how
 there are; ten million take some minutes.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """After a fork, clients work in the parent. In the child, they work or explain why they cannot."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

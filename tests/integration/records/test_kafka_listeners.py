@@ -1,7 +1,5 @@
 """Clients of Kafka reach every broker by the listener that they came through, encrypted or not."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import time

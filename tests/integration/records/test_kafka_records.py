@@ -1,7 +1,5 @@
 """Records go in and out through Kafka's protocol, by frames and by the clients that people use."""
 
-from __future__ import annotations
-
 import asyncio
 import warnings
 from collections.abc import Iterator

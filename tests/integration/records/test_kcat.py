@@ -3,8 +3,6 @@
 `make compat` does more with kcat.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

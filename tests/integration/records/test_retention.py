@@ -1,7 +1,5 @@
 """Segments are rolled and deleted, files included, as the settings say, once they say so."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

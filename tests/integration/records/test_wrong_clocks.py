@@ -1,7 +1,5 @@
 """One broker's wrong clock or settings delete nothing, and reject no correct record."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -6,8 +6,6 @@ are counted by programs that read, count and write in transactions; the result m
 counting them here.
 """
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

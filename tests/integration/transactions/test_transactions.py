@@ -1,7 +1,5 @@
 """Transactions of Kafka's own C client are seen as a whole or not at all."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Clients in Python that speak older versions of the requests write in transactions, too."""
 
-from __future__ import annotations
-
 import warnings
 
 import aiokafka

@@ -9,8 +9,6 @@ other program counts the words of lines, as a member of a group. Whatever goes w
 the program, which is then started again.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import sys

@@ -1,7 +1,5 @@
 """Tombstones and markers wait for all replicas, and leave a mark that later compactions keep."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import read_header, with_header

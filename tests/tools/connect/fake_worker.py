@@ -1,7 +1,5 @@
 """A worker of Kafka Connect as its REST interface shows it, in a thread of the test."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

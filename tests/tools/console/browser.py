@@ -1,7 +1,5 @@
 """Sends requests to the console's ASGI application, without a socket."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import html

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest_asyncio
 
 from tests.tools.connect.fake_worker import FakeWorker

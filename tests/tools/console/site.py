@@ -1,7 +1,5 @@
 """A broker in this process, with its console and a worker of Kafka Connect."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import itertools

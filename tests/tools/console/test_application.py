@@ -1,7 +1,5 @@
 """Every route of the console applies the guards before it contacts the broker."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

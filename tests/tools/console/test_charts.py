@@ -1,7 +1,5 @@
 """Charts show up to an hour on labelled axes, from a history of bounded size."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from ottla.client import JobCounts

@@ -4,8 +4,6 @@ The ways are the pages in both directions, both downloads, and the two commands 
 ``SEARCH_SEED=7`` tries other topics and searches.
 """
 
-from __future__ import annotations
-
 import csv
 import html
 import io

@@ -1,7 +1,5 @@
 """A form does what its page showed, once, and only a change can put a message on a page."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from urllib.parse import parse_qsl, unquote, urlsplit

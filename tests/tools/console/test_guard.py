@@ -1,7 +1,5 @@
 """Requests that a page of another site could have sent are refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.tools.console.guard import why_refused

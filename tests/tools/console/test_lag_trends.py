@@ -1,7 +1,5 @@
 """A group's lag grows or falls, as far as somebody has watched it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.admin.groups import GroupDescription

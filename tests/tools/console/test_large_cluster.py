@@ -1,7 +1,5 @@
 """With more groups, queues, topics or transactions than a page has, the last one is checked too."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Colours, folds and highlights never change a value's text, and never turn it into HTML."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

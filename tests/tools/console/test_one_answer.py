@@ -1,7 +1,5 @@
 """The command line, the console, ``ottla doctor`` and ``/metrics`` report the same figures."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

@@ -1,7 +1,5 @@
 """A page that is left open takes less than a hundredth of a core, and does not stand still."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.tools.console.lag_trends import PAUSE_MAX_MS

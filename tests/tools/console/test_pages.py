@@ -1,7 +1,5 @@
 """The console finds, shows and changes the records and groups of a broker."""
 
-from __future__ import annotations
-
 import html
 import re
 import time

@@ -1,7 +1,5 @@
 """Rates of topics are what was added between two looks."""
 
-from __future__ import annotations
-
 from ottla.tools.console.rates import SAMPLE_AGE_MAX_MS, Amount, Rates
 
 

@@ -1,7 +1,5 @@
 """The pages of groups, queues and transactions are true, and their forms do what they showed."""
 
-from __future__ import annotations
-
 import re
 from contextlib import asynccontextmanager
 

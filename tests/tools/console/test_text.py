@@ -1,7 +1,5 @@
 """Bytes and times are shown as people read them."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.tools.console.text import (

@@ -4,8 +4,6 @@ The scan shares no code with the product's filter. It looks at the Python values
 records were encoded, and uses a consumer only to learn which offsets have them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

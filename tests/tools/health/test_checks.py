@@ -1,7 +1,5 @@
 """Each check of ``ottla doctor`` finds what it is for, and nothing in a healthy cluster."""
 
-from __future__ import annotations
-
 import shlex
 from uuid import UUID
 

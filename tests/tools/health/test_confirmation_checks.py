@@ -1,7 +1,5 @@
 """Doctor says why a broker keeps data, or does not use its own clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.confirmation import Confirmation

@@ -1,7 +1,5 @@
 """A group is stuck if it commits nothing while it is watched, and slow if it does."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.client.admin.groups import GroupDescription

@@ -1,7 +1,5 @@
 """The checks ask in pages, and what they still omit is counted and is a warning."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.cli.doctor.run import report

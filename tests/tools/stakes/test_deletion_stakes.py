@@ -1,7 +1,5 @@
 """The question before a deletion mentions scheduled records unless there are known to be none."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.tools.stakes.deletions import scheduled_text

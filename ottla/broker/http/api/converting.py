@@ -5,8 +5,6 @@ at a record: one that cannot be decoded keeps its bytes, and gets the reason. On
 retry may cure fails the request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence

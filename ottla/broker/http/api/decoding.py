@@ -1,7 +1,5 @@
 """Turns queries and bodies into values; anything invalid raises :exc:`InvalidRequestError`."""
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Collection, Iterator
 from typing import Final

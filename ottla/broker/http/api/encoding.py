@@ -5,8 +5,6 @@ and repeated names survive. Each record is one line: text is escaped, other byte
 the line breaks of embedded JSON become spaces, with the exact text beside it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import chain, count, islice, repeat

@@ -1,7 +1,5 @@
 """The header ``Idempotency-Key``: a write with it is the only request of a publisher."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import blake2b

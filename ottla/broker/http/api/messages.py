@@ -3,8 +3,6 @@
 Docstrings and descriptions here are published in that document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Annotated, Final, Literal

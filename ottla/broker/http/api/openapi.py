@@ -1,7 +1,5 @@
 """Builds the OpenAPI document from the routes and from the types that validate their requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

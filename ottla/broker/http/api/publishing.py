@@ -1,7 +1,5 @@
 """Writes records: the body as one value, a value for each line, or a batch in JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Bounds the routes that read: the memory of a response, and the life of a request that waits."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Final

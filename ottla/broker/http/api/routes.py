@@ -1,7 +1,5 @@
 """The routes of the HTTP API. A route's name is its ``method`` label in the request metrics."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from ottla.broker.http.api.keys.handlers import KeyHandlers

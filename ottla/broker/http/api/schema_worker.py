@@ -3,8 +3,6 @@
 It is separate from those of the registry and the console, so none of them waits for another.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

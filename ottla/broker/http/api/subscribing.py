@@ -5,8 +5,6 @@ A stream takes the next delivery only when the client has read the last, and eac
 towards the broker's memory for responses until then.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Rejects a write as soon as its body shows that the topic cannot take it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from ottla.broker.http.port.request import BodyCheck, Request

@@ -5,8 +5,6 @@ is authenticated before its handler runs or its body is read. A handler raises :
 any failure, which becomes a JSON response.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager

@@ -7,8 +7,6 @@ previous one was written, so a slow client holds one part in the broker and dela
 The process starts at the first request. It exits when it has been idle, or when the broker is gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

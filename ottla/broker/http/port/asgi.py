@@ -4,8 +4,6 @@ The application gets its small body whole. A response can stream for as long as 
 connected and reads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any

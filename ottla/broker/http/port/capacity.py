@@ -7,8 +7,6 @@ besides, and when it is full, a new connection replaces the one that has been id
 probes are served however many clients subscribe, or connect and send nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The client of an HTTP connection."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Sequence
 from functools import lru_cache

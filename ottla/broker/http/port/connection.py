@@ -1,7 +1,5 @@
 """One HTTP connection: reads requests and writes responses, within limits of time and size."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Decompresses request bodies in bounded steps, so that a limit can stop one at any point."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 from typing import Final

@@ -13,8 +13,6 @@ Over plain HTTP, a page can still cause a GET without any of these headers, thou
 the response. A GET that changes state must therefore also pass :meth:`CrossSiteGuard.check_intent`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from functools import lru_cache
 from ipaddress import ip_address

@@ -3,8 +3,6 @@
 The status follows from the error's gRPC status, so a new error class needs no entry here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The framing of server-sent events."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.http.port.errors import RETRY_AFTER_S, body_of

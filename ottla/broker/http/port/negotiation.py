@@ -4,8 +4,6 @@ The page is valid in both versions of Prometheus' text format, because no name i
 or escaping. A scraper that asks for neither gets 0.0.4, which every scraper reads.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 _TEXT_0_0_4: Final = "text/plain; version=0.0.4; charset=utf-8"

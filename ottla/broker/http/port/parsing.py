@@ -5,8 +5,6 @@ trailers as headers, and skips the body of a request that offers an upgrade, as 
 So one parser is given exactly one head, and another the chunks of its body, if there are any.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from typing import Final

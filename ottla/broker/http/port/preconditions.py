@@ -3,8 +3,6 @@
 An entity tag includes its quotes. ``None`` is the tag of a resource that does not exist.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

@@ -5,8 +5,6 @@ served. While that memory is used up, the connection is not read. A body in gzip
 it arrives, and all limits apply to the result.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from http import HTTPStatus

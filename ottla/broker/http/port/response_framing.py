@@ -1,7 +1,5 @@
 """Turns an HTTP response into bytes, without I/O."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from http import HTTPStatus

@@ -21,8 +21,6 @@ large or incomplete request need a place in :mod:`ottla.common.runtime.pending_l
 misbehaving connection affects only itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

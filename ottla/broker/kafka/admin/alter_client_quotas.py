@@ -1,7 +1,5 @@
 """``AlterClientQuotas``: sets and removes client quotas (KIP-546)."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

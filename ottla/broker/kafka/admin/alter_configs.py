@@ -5,8 +5,6 @@
 lists. Both are atomic for each resource.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple

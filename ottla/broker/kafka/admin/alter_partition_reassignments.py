@@ -1,7 +1,5 @@
 """``AlterPartitionReassignments``: move partitions to other brokers, or cancel that (KIP-455)."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext, by_topic
 from ottla.cluster.api.services import Services
 from ottla.common.wire.api_keys import ApiKey

@@ -4,8 +4,6 @@ Kafka has settings for more resource types than Ottla. For those, the response s
 set; a type that does not exist is an error.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.config.topic_setting import SettingType

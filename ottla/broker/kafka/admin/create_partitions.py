@@ -1,7 +1,5 @@
 """``CreatePartitions``: raise the number of partitions of topics."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import (
     Api,
     RequestContext,

@@ -4,8 +4,6 @@
 partition count, its replication factor and all its settings, including defaults.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.admin.config_entries import without_value

@@ -1,7 +1,5 @@
 """``DeleteTopics``: by name, and from version 6 on by id as well."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import (

@@ -4,8 +4,6 @@ A filter has one component per entity type, which matches a name, the default, o
 mode, a matching entity has these types and no others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

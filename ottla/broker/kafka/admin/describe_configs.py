@@ -7,8 +7,6 @@ addresses. An application or a loader that has only a Kafka address needs them f
 describe no other resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Kafka keeps its metadata in a partition. Ottla's metadata log has another format
 as if it were that partition. The controller sends each broker's position to all brokers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 from uuid import UUID

@@ -1,7 +1,5 @@
 """``ElectLeaders``: elect preferred leaders, or unclean ones (KIP-460)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext, by_topic

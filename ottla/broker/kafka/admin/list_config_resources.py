@@ -3,8 +3,6 @@
 Version 0 asks for client metrics alone, of which there are none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``ListPartitionReassignments``: the partitions that are being moved."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ottla.broker.kafka.handling import Api, RequestContext

@@ -4,8 +4,6 @@ A broker has one directory, so replicas cannot move between directories. A reque
 that a replica is already in succeeds; any other is rejected, as in Kafka.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from ottla.broker.kafka.handling import Api, RequestContext, by_topic

@@ -1,7 +1,5 @@
 """Quota entities in Kafka's requests: pairs of a type and a name, where null is the default."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

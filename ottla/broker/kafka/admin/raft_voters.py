@@ -5,8 +5,6 @@ listeners in a request are ignored, because brokers reach each other by gRPC. Th
 when the change is committed, whatever the request asks for.
 """
 
-from __future__ import annotations
-
 from ottla.broker.kafka.admin.describe_quorum import directory_of
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import Services

@@ -1,7 +1,5 @@
 """``UnregisterBroker``: removes a permanently lost broker from the cluster."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import Services
 from ottla.common.wire.api_keys import ApiKey

@@ -4,8 +4,6 @@ Levels can only be raised, because a lower level could not read what a higher on
 response has the first error, if any, and up to version 1 also a result per feature.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext

@@ -4,8 +4,6 @@ A client that calls the wrong broker learns the right one, with its address for 
 listener, from the error itself, and needs no metadata request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple, Protocol
 

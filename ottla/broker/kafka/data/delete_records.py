@@ -1,7 +1,5 @@
 """``DeleteRecords``: advances the log start offsets of partitions."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext, admin_timeout_ms
 from ottla.cluster.api.services import OffsetsService
 from ottla.common.wire.api_keys import ApiKey

@@ -1,7 +1,5 @@
 """``DescribeProducers``: the producers that a partition remembers to recognise retries."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import ProduceService
 from ottla.common.wire.api_keys import ApiKey

@@ -13,8 +13,6 @@ Kafka's brokers replicate with this request, but Ottla's use ``ottla.v1.Replicat
 from a replica is rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final

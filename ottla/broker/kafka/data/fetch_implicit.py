@@ -12,8 +12,6 @@ A session is replaced when the version, a read option or the meaning of a topic 
 with its connection. Its size counts against the limit of all fetch sessions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Collection, Iterator
 from functools import partial
 from itertools import chain

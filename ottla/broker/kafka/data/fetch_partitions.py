@@ -5,8 +5,6 @@ its translation, and its session of the service, until an id changes its meaning
 changes an option that applies to all partitions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final, NamedTuple
 from uuid import UUID

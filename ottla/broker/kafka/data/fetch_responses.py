@@ -1,7 +1,5 @@
 """The results of the fetch service, translated to the messages of a ``Fetch`` response."""
 
-from __future__ import annotations
-
 from typing import Final
 from uuid import UUID
 

@@ -23,8 +23,6 @@ name that is invalid for a topic, or an overlong rack: its consumer is served wi
 This state machine does no I/O: the caller supplies the time and the session ids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Final
 

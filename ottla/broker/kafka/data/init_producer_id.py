@@ -4,8 +4,6 @@ For a transactional id, the coordinator first ends the transaction that an earli
 open, and fences that producer.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext

@@ -3,8 +3,6 @@
 Kafka encodes special positions as negative timestamps, and adds more every few versions.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable
 from typing import Final

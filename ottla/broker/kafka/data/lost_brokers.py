@@ -9,8 +9,6 @@ that effect.
 Only batches with sequence numbers are rejected: without them, the retry could change the order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, Protocol
 

@@ -4,8 +4,6 @@ A consumer that has records of that epoch beyond this offset has read records th
 committed.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext

@@ -14,8 +14,6 @@ This module makes Kafka's checks of the message itself, which the services canno
 partition, the batch's format version, and codecs that are newer than the request's version.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from typing import Final

@@ -10,8 +10,6 @@ of each append. The only metadata in a route is the name of a topic id, so all r
 when the names change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 from uuid import UUID

@@ -1,7 +1,5 @@
 """``ShareAcknowledge``, and the acknowledgements that a ``ShareFetch`` carries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import groupby

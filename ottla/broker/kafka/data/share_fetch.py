@@ -5,8 +5,6 @@ The acknowledgements are replicated while the request waits for records. ``MinBy
 should not wait for others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -6,8 +6,6 @@ ends, its records are released. Because a connection handles one request at a ti
 session.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

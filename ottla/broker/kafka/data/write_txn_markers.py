@@ -5,8 +5,6 @@ request serves ``kafka-transactions.sh abort``, which identifies a producer by t
 ``DescribeProducers``.
 """
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.request_errors import check_partition_count
 from ottla.cluster.api.transactions import TransactionMarker, TransactionMarkersService

@@ -1,7 +1,5 @@
 """What the requests of groups have in common."""
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence

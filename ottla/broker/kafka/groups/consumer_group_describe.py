@@ -1,7 +1,5 @@
 """``ConsumerGroupDescribe``: consumer groups and their members (KIP-848)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``ConsumerGroupHeartbeat``: all that a member and its coordinator exchange (KIP-848)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``DeleteGroups``: deletes groups and their offsets."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.groups.common import of_each
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import GroupsService

@@ -1,7 +1,5 @@
 """``DescribeGroups``: classic groups and their members."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.authorized_operations import (

@@ -4,8 +4,6 @@ The first such request in a cluster creates the coordinator's topic and waits fo
 retry when they receive a retriable error.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``Heartbeat``: a member of a classic group is alive."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import GroupsService
 from ottla.common.wire.api_keys import ApiKey

@@ -4,8 +4,6 @@ Meanwhile the connection's later requests wait, as in Kafka; clients use a separ
 the coordinator.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.groups.common import barrier, client_host

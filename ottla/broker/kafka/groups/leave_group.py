@@ -1,7 +1,5 @@
 """``LeaveGroup``: members leave, or an administrator removes them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.groups.common import code_of

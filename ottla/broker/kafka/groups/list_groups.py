@@ -1,7 +1,5 @@
 """``ListGroups``: the groups that this broker coordinates."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import GroupsService
 from ottla.common.wire.api_keys import ApiKey

@@ -3,8 +3,6 @@
 Versions before 5 may set an offset's retention; otherwise ``offsets.retention.minutes`` applies.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.data.current_leaders import Cluster

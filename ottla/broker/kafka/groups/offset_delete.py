@@ -1,7 +1,5 @@
 """``OffsetDelete``: deletes a group's committed offsets for some partitions."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.groups.common import code_of
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import GroupsService

@@ -14,8 +14,6 @@ it has looked up meanwhile, if a partition is unstable. So when the coordinator 
 still loading, the requested partitions carry ``UNSTABLE_OFFSET_COMMIT`` beside the group's error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final

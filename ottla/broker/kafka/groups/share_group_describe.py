@@ -1,7 +1,5 @@
 """``ShareGroupDescribe``: share groups and their members (KIP-932)."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.authorized_operations import EveryRight, Rights, operation_bits
 from ottla.broker.kafka.data.current_leaders import Cluster
 from ottla.broker.kafka.groups.common import of_each

@@ -1,7 +1,5 @@
 """``ShareGroupHeartbeat``: a member joins a share group, stays in it, or leaves (KIP-932)."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.groups.common import client_host
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.cluster.api.services import GroupsService

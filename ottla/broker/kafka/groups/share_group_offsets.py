@@ -1,7 +1,5 @@
 """``Describe-``, ``Alter-`` and ``DeleteShareGroupOffsets``: the progress of share groups."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from ottla.broker.kafka.data.current_leaders import Cluster

@@ -1,7 +1,5 @@
 """``SyncGroup``: the leader of a group gives assignments, and every member gets its own."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.groups.common import barrier

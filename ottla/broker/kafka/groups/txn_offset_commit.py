@@ -5,8 +5,6 @@ on, it also adds the group to the transaction; with earlier versions, the produc
 ``AddOffsetsToTxn``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.data.current_leaders import Cluster

@@ -9,8 +9,6 @@ connects to itself. Its log says only "connection refused". :class:`AddressAdvic
 the broker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -8,8 +8,6 @@ lists features. Clients use only ``transaction.version``, which says whether eac
 its own epoch.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple

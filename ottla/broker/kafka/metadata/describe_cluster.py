@@ -3,8 +3,6 @@
 Fenced brokers are listed on request (version 2), with the addresses that they registered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ A page has a bounded number of partitions. If there are more, its cursor gives t
 partition at which the next page begins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

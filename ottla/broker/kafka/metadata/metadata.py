@@ -5,8 +5,6 @@ response can name its leaders; Kafka makes the client retry instead. A transient
 reported as an unavailable leader, which every client retries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from uuid import UUID

@@ -4,8 +4,6 @@ A client sees the brokers that are serving and have a listener with the name tha
 others do not exist for it: their partitions have no leader, and their replicas are offline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

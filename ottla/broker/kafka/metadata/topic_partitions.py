@@ -5,8 +5,6 @@ entry depends on the partition, the serving brokers and the client's listener, s
 one of these changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Counts Kafka connections per user, and enforces their limit."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from ottla.broker.kafka.handling import DisconnectError

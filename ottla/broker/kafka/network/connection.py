@@ -16,8 +16,6 @@ client that sends no first request, sends a request too slowly, does not read it
 send offsets that it announced, or is idle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -9,8 +9,6 @@ A connection's consecutive requests mostly differ only in their correlation id a
 connection has a :class:`Dispatcher`, which decodes the header only when it changes.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Iterable
 from typing import Final

@@ -12,8 +12,6 @@ connection that has sent large requests before gets the whole buffer at once.
 During a login by ``SaslHandshake`` version 0, frames are bare tokens: a size and the bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from struct import Struct
 from typing import Final

@@ -1,7 +1,5 @@
 """What the Kafka server counts, for ``/metrics``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.metrics.counters import CounterSeries, HistogramSeries

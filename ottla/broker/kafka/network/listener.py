@@ -8,8 +8,6 @@ Connections are accepted manually, not by an :class:`asyncio.Server`, so that a 
 rejected before it costs anything, above all a TLS handshake.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -20,8 +20,6 @@ malformed, or because of a bug. The owner gets the reason; except after a bug, e
 their responses first.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Coroutine, Sequence

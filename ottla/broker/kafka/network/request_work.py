@@ -1,7 +1,5 @@
 """The kind of work of each Kafka request, which its API key tells before it is decoded."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.runtime.scheduler import Work

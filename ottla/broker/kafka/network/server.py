@@ -8,8 +8,6 @@ This module accounts for shared resources: connections, in total and per address
 all their requests and responses.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """``DescribeAcls``, ``CreateAcls`` and ``DeleteAcls``: the rules of access control."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import itemgetter
 from typing import Final

@@ -11,8 +11,6 @@ A login that cannot be checked now closes the connection in all versions: client
 whereas many give up after an error code.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -3,8 +3,6 @@
 Tools that show a user's quotas also send these requests, and fail if they are not supported.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -7,8 +7,6 @@ closed if the offsets do not arrive; the producer connects again, finds the coor
 with the same transaction.
 """
 
-from __future__ import annotations
-
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.broker.kafka.transactions.common import code_for, identity
 from ottla.cluster.api.transactions import TransactionsService

@@ -1,7 +1,5 @@
 """``AddPartitionsToTxn``: partitions that a producer is about to write to in its transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import groupby
 

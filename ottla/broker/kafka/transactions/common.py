@@ -1,7 +1,5 @@
 """What the requests of transactions have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 

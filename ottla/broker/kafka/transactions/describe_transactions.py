@@ -1,7 +1,5 @@
 """``DescribeTransactions``: transactional ids with their transactions."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.groups.common import of_each
 from ottla.broker.kafka.handling import Api, RequestContext
 from ottla.broker.kafka.transactions.common import by_topic

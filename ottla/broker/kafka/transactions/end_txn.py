@@ -1,7 +1,5 @@
 """``EndTxn``: commit or abort a transaction."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext

@@ -1,7 +1,5 @@
 """``ListTransactions``: the transactional ids that this broker coordinates."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext

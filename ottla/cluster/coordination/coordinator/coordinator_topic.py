@@ -10,8 +10,6 @@ the others later (:mod:`ottla.controller.internal_topics`). So that a cluster th
 has them from the first record, creation waits for voters that have not registered yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

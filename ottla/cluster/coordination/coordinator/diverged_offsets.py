@@ -6,8 +6,6 @@ fetched after such an election, unless the commit has an epoch and the client ve
 The stored offset stays as it is, until the group's next commit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

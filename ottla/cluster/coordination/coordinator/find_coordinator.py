@@ -1,7 +1,5 @@
 """Finds the coordinator: the leader of a partition of the coordinator's topic."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ottla.cluster.coordination.coordinator.shard import HeldLease

@@ -4,8 +4,6 @@ As in Kafka, so that its tools find a group's records: the hash of the id as Jav
 absolute value, modulo the number of partitions. So that number must never change.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Final
 

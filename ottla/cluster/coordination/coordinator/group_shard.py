@@ -1,7 +1,5 @@
 """A shard of the group coordinator: serves requests to groups, and waits for members to change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ no time to measure all groups, the next one begins with those that were in troub
 where this one stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from heapq import heappush, heappushpop
 from typing import Final

@@ -10,8 +10,6 @@ first (:mod:`ottla.cluster.coordination.coordinator.lag_selection`). A group who
 might not show is counted as *unchecked*.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import insort
 from collections import Counter, defaultdict

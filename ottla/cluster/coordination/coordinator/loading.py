@@ -19,8 +19,6 @@ machine and appended in one turn of the event loop, so that an older value canno
 concurrent change. A coordinator that dies partway only leaves some records twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import islice
 from typing import Final, NamedTuple

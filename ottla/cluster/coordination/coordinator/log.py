@@ -8,8 +8,6 @@ another leader may have appended records that the loaded state machine does not 
 checks that the epoch is unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor

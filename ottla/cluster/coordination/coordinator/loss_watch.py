@@ -14,8 +14,6 @@ rests just before the end of its log, the offsets after it are examined while th
 their deletion does not look like a loss.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Every ``now_ms`` is the time of a :class:`ShardClock`, which never jumps during a machine's life.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 

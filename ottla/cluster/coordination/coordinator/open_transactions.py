@@ -11,8 +11,6 @@ marker::
     13   A is committed
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ One :class:`WaitingRequests` bounds the waiting requests of the whole broker. Ea
 :class:`Waiting`, which lasts as long as its state machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ Offsets are committed and deleted only for partitions that exist. Unknown partit
 the coordinator, and do not affect the rest of the request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import cast

@@ -32,8 +32,6 @@ timers. If the whole broker was paused, due timers wait a moment for requests th
 meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial

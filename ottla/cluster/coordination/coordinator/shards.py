@@ -11,8 +11,6 @@ leader, or moves between two of the requests. So each part names its shards, for
 catches up with the metadata, and fails the request if it knows of a gap.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final

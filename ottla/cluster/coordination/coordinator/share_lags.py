@@ -5,8 +5,6 @@ the last finished one. Retention may have deleted some of the former, so the lag
 the number of records from the start offset on.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Both are idempotent, so any transient failure is retried, each time at the curre
 hides a coordinator's failover from the members, which keep their locks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ As with application records, an offset record that arrived after its transaction
 pending forever. See :mod:`ottla.cluster.coordination.transactions.transaction_verification`.
 """
 
-from __future__ import annotations
-
 from ottla.cluster.coordination.coordinator.log import GroupLog
 from ottla.cluster.coordination.transactions.transaction_verification import (
     TransactionVerifier,

@@ -5,8 +5,6 @@ shards have answered. A group that reads the topic, but has no offset in a parti
 nothing there.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress

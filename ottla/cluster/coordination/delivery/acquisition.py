@@ -1,7 +1,5 @@
 """Fills one response: locks records, partition by partition, and collects their batches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

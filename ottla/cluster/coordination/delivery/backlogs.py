@@ -1,7 +1,5 @@
 """Tells the size limit of a queue which jobs are finished, and so do not count."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """What the parts of the delivery service share."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Mapping

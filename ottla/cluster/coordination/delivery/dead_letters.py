@@ -7,8 +7,6 @@ takes, and at once when the metadata changes. Dead letters are therefore written
 A dead letter that the topic rejects does not hold back the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress

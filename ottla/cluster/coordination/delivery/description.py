@@ -1,7 +1,5 @@
 """Counts the unfinished records of share groups, for operators and for metrics."""
 
-from __future__ import annotations
-
 import asyncio
 from bisect import insort
 from collections.abc import Sequence

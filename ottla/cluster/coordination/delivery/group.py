@@ -4,8 +4,6 @@ A group has one call to the store at a time. The changes of all its partitions t
 meanwhile go into the next call, so the number of calls does not grow with the load.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Protocol
 

@@ -6,8 +6,6 @@ that a worker reports after the erasure. A check reads the job. If the job still
 counts again; if not, the error is dropped, and an erased job is finished without a dead letter.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

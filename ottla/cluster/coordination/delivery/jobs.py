@@ -3,8 +3,6 @@
 A cancelled record is finished, as if it had been accepted. Locked records are never changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

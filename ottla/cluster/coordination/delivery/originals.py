@@ -1,7 +1,5 @@
 """Reads the records of failed jobs, without those that an erasure selects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, Protocol

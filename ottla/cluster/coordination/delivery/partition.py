@@ -13,8 +13,6 @@ member of the group has attached, and has *reclaimed* its records with the same 
 nothing of the previous leader, which may have failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -13,8 +13,6 @@ limit of the topic's own, a brokers' default beyond the usual week, or another g
 read them. That is only for a queue that started at the first record, and so has run them all.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ and the name of a topic, is always loaded, also in other topics that keep its jo
 nobody works on still has metrics, and its dead letters are written after a change of leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

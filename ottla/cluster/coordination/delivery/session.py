@@ -6,8 +6,6 @@ has the session in its queue. So a fetch costs nothing for partitions without re
 Every partition counts towards the broker's limit, also one that only has an error to report.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Sequence

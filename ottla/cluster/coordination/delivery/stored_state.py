@@ -11,8 +11,6 @@ the next one, so it does not matter whether the coordinator stored them. A write
 verifies that the state is still this leader's.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol

@@ -5,8 +5,6 @@ default a tombstone waits for the slowest group, though not for one that was aba
 ``delete.retention.ms`` that somebody has chosen applies as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

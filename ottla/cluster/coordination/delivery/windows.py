@@ -7,8 +7,6 @@ one slot is not sent a whole batch for each record. Only then, and for compacted
 boundaries of single records looked up, once per batch.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import OrderedDict
 from collections.abc import Sequence

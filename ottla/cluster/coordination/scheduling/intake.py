@@ -6,8 +6,6 @@ whole request is rejected. Otherwise the rewritten records are appended in slice
 applied to the timetable in the same turn of the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, suppress

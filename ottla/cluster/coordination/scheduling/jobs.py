@@ -8,8 +8,6 @@ The timetable orders only its earliest entry. A page therefore scans a copy of t
 in slices, and needs no index that every scheduled record would pay for.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 

@@ -13,8 +13,6 @@ Records are decoded on the event loop, in slices of about a millisecond. A threa
 interpreter's lock for longer than that.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial

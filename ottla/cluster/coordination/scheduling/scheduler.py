@@ -4,8 +4,6 @@
 partitioner a client uses. Until a client asks for the topic, it does not exist, and nothing runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

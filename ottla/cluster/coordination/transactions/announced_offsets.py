@@ -8,8 +8,6 @@ offsets count as arrived while the group has the same leader.
 Nothing is stored on disk, and an entry is kept only while it can still be queried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from weakref import WeakValueDictionary
 

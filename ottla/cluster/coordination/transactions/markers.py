@@ -13,8 +13,6 @@ before a retry, is abandoned as soon as one of its partitions has a new leadersh
 call may still arrive; it names the old leadership, so no later one accepts it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence

@@ -10,8 +10,6 @@ decided. The producer's next request then waits here briefly, which is quicker t
 retry.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import suppress

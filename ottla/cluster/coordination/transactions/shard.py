@@ -4,8 +4,6 @@ While the state machine leads, each prepared transaction has its markers written
 completed. That work ends with the state machine, and its successor starts it again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator
 from functools import partial

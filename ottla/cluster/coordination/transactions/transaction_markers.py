@@ -22,8 +22,6 @@ Only the group coordinator writes to a partition of ``__consumer_offsets``, and 
 outcome of transactional offset commits. So it is handed those markers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import zip_longest

@@ -18,8 +18,6 @@ Once its first record is in the log, the log itself says that the transaction is
 coordinator is not asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final, Protocol
 from weakref import WeakValueDictionary

@@ -1,7 +1,5 @@
 """A broker's clock: its machine's while that shows the confirmed time, and otherwise that time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

@@ -6,8 +6,6 @@ distance from it. So a heartbeat that is delayed reports no wrong time, and the 
 clock is only one vote.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from typing import Final

@@ -1,7 +1,5 @@
 """The static settings of a broker that its peers confirm, by the rules of ``keeping.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The views that a controller has been sent, for its responses to heartbeats."""
 
-from __future__ import annotations
-
 from ottla.controller.agreement import BrokerView
 from ottla.model.ids import BrokerId
 

@@ -24,8 +24,6 @@ brokers time to open a session.
   brokers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Collection, Sequence

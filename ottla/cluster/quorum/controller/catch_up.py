@@ -5,8 +5,6 @@ one is in flight share the next, so a flood of unknown ids costs the controller 
 broker at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -21,8 +21,6 @@ Every request ends by the caller's deadline. If there was no controller until th
 the missing voters: with two of three voters down, a change is rejected in time and with a reason.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Coroutine
 from typing import Final, Protocol, cast

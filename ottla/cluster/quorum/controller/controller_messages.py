@@ -13,8 +13,6 @@ The sender is a broker of this cluster, but may run a newer version. An unknown 
 rejected as such, and so is a message with invalid fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final, cast, get_args

@@ -1,7 +1,5 @@
 """Reports completed deletions of records; :mod:`ottla.controller.deletions` explains why."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

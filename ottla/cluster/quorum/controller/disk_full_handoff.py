@@ -8,8 +8,6 @@ It is also demoted (:mod:`ottla.controller.degradation`), and its probation deci
 again. :mod:`.stall_handoff` handles a stalled disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

@@ -33,8 +33,6 @@ Requests from other brokers reach :meth:`ControllerDriver.serve` through
 controller.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

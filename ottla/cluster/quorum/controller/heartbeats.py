@@ -16,8 +16,6 @@ brokers' views (:mod:`ottla.cluster.quorum.agreement`).
   cluster, and :meth:`BrokerSession.run` fails with the reason.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

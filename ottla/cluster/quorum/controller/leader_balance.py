@@ -13,8 +13,6 @@ leads only after the shortest probation of a demoted broker: its clients would h
 Each election interrupts a partition for a few milliseconds; several elections share one decision.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from typing import Final

@@ -19,8 +19,6 @@ The lease is not a guarantee. A leader that is replaced for another reason than 
 by an administrator, learns that from the metadata a moment later.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

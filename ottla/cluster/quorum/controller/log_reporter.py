@@ -6,8 +6,6 @@ Reports are repeated until their outcome is in the metadata log, because a depos
 forgets them, and other replicas may not have reported yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from itertools import pairwise

@@ -8,8 +8,6 @@ The controller includes all positions in its responses, or a summary of them, so
 can describe the quorum.
 """
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.cluster.api.admin import MetadataPosition

@@ -16,8 +16,6 @@ or may have been down while the previous upgrade was finished. It must first hav
 controller's election, and everything that the controller had applied when they greeted each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 The controller runs it (:mod:`ottla.cluster.quorum.controller.replica_moves`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import Protocol

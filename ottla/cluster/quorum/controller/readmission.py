@@ -6,8 +6,6 @@ with its current directory; :mod:`ottla.controller.cluster` explains why that is
 lost its directory is different: an operator must confirm that the directory is permanently gone.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.quorum.controller.driver import ControllerDriver

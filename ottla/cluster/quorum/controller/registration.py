@@ -16,8 +16,6 @@ such response, and does not ask. One that is fenced repeatedly is demoted
 (:mod:`ottla.controller.degradation`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

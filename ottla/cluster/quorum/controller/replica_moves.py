@@ -4,8 +4,6 @@ The loop takes a step soon after each change of the metadata, and otherwise once
 sleeps while there is neither a goal nor a reassignment.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Executor

@@ -4,8 +4,6 @@ Each broker checks rights and passwords in its own image. So a revocation holds 
 when all brokers have applied it, or when those that are cut off from the controller are fenced.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

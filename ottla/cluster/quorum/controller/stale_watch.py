@@ -4,8 +4,6 @@ It needs neither the controller nor this broker's disk. A broker whose heartbeat
 responses, and that keeps up with them, asks nobody.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from typing import Final

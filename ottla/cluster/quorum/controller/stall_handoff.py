@@ -14,8 +14,6 @@ demoted in the first seconds of the stall, so it leads again only after its prob
 (:mod:`ottla.controller.degradation`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 

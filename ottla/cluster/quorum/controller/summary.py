@@ -7,8 +7,6 @@ Nothing is decided here: a receiver restores a view for each broker, and counts 
 A summary has no delays, because only a voter can become the controller that judges them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from itertools import chain, islice

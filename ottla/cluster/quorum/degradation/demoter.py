@@ -4,8 +4,6 @@ A controller that is to be demoted, or is, resigns if a healthy voter can succee
 rarely, so that a cluster in which only it can be elected still has a controller.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from typing import Final

@@ -1,7 +1,5 @@
 """Turns the durations of repeated probes into the delay that a write would have met."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _PROBES_MAX: Final = 100

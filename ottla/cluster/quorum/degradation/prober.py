@@ -13,8 +13,6 @@ a large cluster, a broker probes only the leaders that it follows, a fixed sampl
 any link that was slow at its last probe.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 from collections import deque

@@ -4,8 +4,6 @@ One report covers a heartbeat's interval, and a single pause spoils it. So descr
 have the medians of several.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from statistics import median_low

@@ -25,8 +25,6 @@ Rules
   supervised task, so the broker stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

@@ -24,8 +24,6 @@ committed, because an uncommitted change may go either way.
 Source: the same loss in Kafka's quorum is KIP-853's reason for directory ids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct

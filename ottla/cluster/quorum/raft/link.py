@@ -13,8 +13,6 @@ indefinitely, but the queue is bounded, and the link is closed if it overflows. 
 reader or the writer, or a call of :meth:`QuorumLink.end`, ends the whole link.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

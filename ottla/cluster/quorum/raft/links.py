@@ -37,8 +37,6 @@ A voter that lost its data is kept in :attr:`QuorumLinks.refused`, with its curr
 until it is readmitted.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping

@@ -4,8 +4,6 @@ A stopping broker first transfers its leaderships. Without a majority that canno
 waiting is pointless. This happens whenever a whole cluster is stopped at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

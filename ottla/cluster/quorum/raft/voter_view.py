@@ -7,8 +7,6 @@ the addresses that its peers report: only the controller sends metadata, so a br
 controller's address cannot learn it from there.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 

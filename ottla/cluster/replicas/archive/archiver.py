@@ -9,8 +9,6 @@ Expiry only advances the archive's start, as a request to delete records does. I
 archive's end, so nothing is deleted that has not been archived.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from concurrent.futures import Executor

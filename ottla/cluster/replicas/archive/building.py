@@ -1,7 +1,5 @@
 """Builds the next version of a partition's archive. No I/O, except through ``load``."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial

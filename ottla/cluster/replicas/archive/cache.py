@@ -15,8 +15,6 @@ wanted again after that has several readers, and goes to the disk. If the disk h
 there.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable, Sequence

@@ -10,8 +10,6 @@ itself on new data directories (:mod:`ottla.storage.directory.copy_detection`) t
 that it has inherited as foreign, which protects a source that is not running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -16,8 +16,6 @@ markers of :mod:`ottla.cluster.replicas.archive.later_uploads`, until the archiv
 them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Sequence

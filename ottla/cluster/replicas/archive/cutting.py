@@ -5,8 +5,6 @@ out, so the archive needs no transaction index. So are erased records, which a s
 have. The same process replaces the chunks that were uploaded before an erasure.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_left
 from collections import deque

@@ -10,8 +10,6 @@ broker deletes its own older descriptions at once. Those of other brokers may de
 a copied cluster, so deleting them requires :meth:`Claims.may_delete`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ It has no secrets: no users, no rules, and no setting whose value is free text. 
 records, so they cannot tell which schemas these need, and the description has all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from ottla.common.config.topic_settings import (

@@ -12,8 +12,6 @@ A deposed leader that does not know an erasure may still store chunks. So a purg
 only if all brokers have been serving for the collector's delay, in which late writes complete.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial

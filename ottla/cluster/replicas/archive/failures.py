@@ -1,7 +1,5 @@
 """Remembers the archived objects that this broker could not read, for ``ottla doctor``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

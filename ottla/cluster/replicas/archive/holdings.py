@@ -1,7 +1,5 @@
 """Reports what the archive, and this broker's cache of it, may still have of erasures."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final

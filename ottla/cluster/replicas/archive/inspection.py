@@ -5,8 +5,6 @@ chunks with the listings of their folders. So it holds one path of pages and a f
 whatever the archive's size. Below a lost page, it continues with the rebuilt entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from typing import Final

@@ -6,8 +6,6 @@ only copy of their records. So each broker looks for them before it first change
 archive, and stores *markers*, which the collector obeys.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.quorum.controller.catch_up import MetadataCatchUp

@@ -1,7 +1,5 @@
 """Reads archived batches that a replica still has on its disk, to replace a lost chunk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import Executor

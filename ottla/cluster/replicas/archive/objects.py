@@ -3,8 +3,6 @@
 Pages are immutable, so they are cached, and concurrent readers of one share a download.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

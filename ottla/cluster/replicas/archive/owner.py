@@ -1,7 +1,5 @@
 """What the archive needs to know of the partition that an object belongs to."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from ottla.cluster.api.erasure_index import PartitionKey

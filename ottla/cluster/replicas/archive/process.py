@@ -1,7 +1,5 @@
 """The broker's handle on its upload process, which runs only while there is work."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Sequence

@@ -8,8 +8,6 @@ makes progress with any deadline.
 The manifest answers for whole chunks. Only those at the ends of a range are downloaded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections import OrderedDict

@@ -7,8 +7,6 @@ uploads continue between its steps. It never moves the archive's start or end, a
 Erased records are removed from what a replica or a backup supplies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

@@ -4,8 +4,6 @@ An object whose read has failed is checked at once. Besides, one partition after
 with listings. What stays unreadable joins the failed reads, which ``ottla doctor`` reports.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import Executor
 from functools import partial

@@ -5,8 +5,6 @@ gives its checksum, little was downloaded. Otherwise all chunks at its offsets a
 :mod:`ottla.storage.chunks.rebuilding` decides.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ It gives way to the broker as the compaction process does
 be killed at any time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

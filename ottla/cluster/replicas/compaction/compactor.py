@@ -20,8 +20,6 @@ progressed. Only the removal of tombstones and markers waits for the other repli
 (:mod:`ottla.replication.removals`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor

@@ -14,8 +14,6 @@
 Each side stops when the other has exited.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

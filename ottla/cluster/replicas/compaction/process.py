@@ -4,8 +4,6 @@ A process that neither reports nor reads for ``COMPACTION_STALL_MS`` is killed, 
 No successor starts until it has exited, because both would write the same files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence

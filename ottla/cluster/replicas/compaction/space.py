@@ -8,8 +8,6 @@ On a nearly full disk, compaction is a way out. It then waits neither for the en
 segment nor for ``min.cleanable.dirty.ratio``.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory

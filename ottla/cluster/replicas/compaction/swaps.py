@@ -1,7 +1,5 @@
 """Puts the segments that the compaction process has written in the place of the old ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

@@ -6,8 +6,6 @@ the lowest priority (:mod:`ottla.common.runtime.idle_class`). The process change
 so it can be killed at any time.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

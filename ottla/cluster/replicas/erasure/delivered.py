@@ -6,8 +6,6 @@ then compacts its whole log. Only then does it apply that erasure and the later 
 note also records the compaction.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct, field

@@ -8,8 +8,6 @@ rewrites it. After a crash the pass is repeated, and the first note tells it tha
 go although nothing matches any more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ batches are committed. So once all replicas have finished, no batch with an eras
 way between them. A replica that is added or truncated later starts again where it must.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from ottla.cluster.api.erasure_index import ErasureIndex, PartitionKey, Reach

@@ -9,8 +9,6 @@ Any broker may have cached the records for its subscribers. So a replica that ha
 segment also reports the erasure until those caches have expired.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ It lowers the offset below which every replica may remove tombstones
 (:mod:`ottla.replication.removals`). In the topic of a queue, nothing is compacted beyond it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ Damage is repaired within moments, but the disk that caused it stays. This recor
 doctor`` and an alert name that disk afterwards.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -19,8 +19,6 @@ Free space is not queried for every batch. The last measurement, less the bytes 
 accurate enough.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

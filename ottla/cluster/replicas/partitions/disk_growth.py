@@ -3,8 +3,6 @@
 The window is a whole day because a log grows for hours and then drops a whole segment at once.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final
 

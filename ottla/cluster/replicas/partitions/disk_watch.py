@@ -12,8 +12,6 @@ leadership, a bounded stop) follows from :attr:`DataDirectory.stall`.
   clients.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from typing import Final

@@ -24,8 +24,6 @@ needs this replica; the leader then rejects producers (:mod:`.full_followers`). 
 and begins again at intervals, because only the leader can tell it to delete records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

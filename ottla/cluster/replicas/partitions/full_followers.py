@@ -6,8 +6,6 @@ committed. So each follower reports which uses its disk rejects, and the leader 
 ones wherever too few other replicas are in sync.
 """
 
-from __future__ import annotations
-
 from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.model.errors import DiskFullError
 from ottla.model.ids import BrokerId, TopicPartition

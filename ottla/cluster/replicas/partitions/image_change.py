@@ -4,8 +4,6 @@ The image is compared with the previous one, with the hosted partitions, and wit
 :class:`~ottla.cluster.replicas.partitions.replica_manager.ReplicaManager` applies the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest
 from typing import NamedTuple

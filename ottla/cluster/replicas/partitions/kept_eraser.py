@@ -1,7 +1,5 @@
 """Applies erasures to the directories that are kept for the operator, on the log thread."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from concurrent.futures import Executor

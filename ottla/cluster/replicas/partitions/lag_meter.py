@@ -5,8 +5,6 @@ first one. Both are read in one thread for a bounded time, and cached. A lag tha
 time is reported as a number of offsets.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ a checkpoint and continues; requests that arrive during a write share the next o
 serves any number of partitions.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import Executor
 from typing import Protocol

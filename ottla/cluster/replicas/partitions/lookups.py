@@ -4,8 +4,6 @@ The log is searched first, on a reader thread. If its start has moved meanwhile,
 missed records that are now only in the archive, so it is repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor

@@ -29,8 +29,6 @@ Changes to a log happen on the event loop and never wait. Work that waits for th
 segments, writing checkpoints, removing files) runs on the log thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Executor

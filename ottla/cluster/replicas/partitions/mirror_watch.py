@@ -4,8 +4,6 @@ The mirror reports the source's end offset, and any problem, with each request. 
 new leader has a report within seconds, and counts the mirror's silence from its election.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Writes what recovery found at startup to the broker's log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from ottla.common.runtime.logging import Event, Severity, emit

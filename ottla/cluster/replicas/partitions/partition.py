@@ -21,8 +21,6 @@ A partition belongs to the event loop, where every method is atomic. Syncs, and 
 for the disk, run on other threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Appends never wait for this, so the budget can be exceeded by one second's new p
 a duty of :mod:`~ottla.cluster.replicas.partitions.maintenance`, because those wait for the disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

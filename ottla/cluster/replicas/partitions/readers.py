@@ -17,8 +17,6 @@ Everything that changes the result of a read must be reported here: a new high w
 :meth:`Readers.changed`. The last stable offset changes only together with one of these.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from heapq import heapify, heappop, heappush

@@ -8,8 +8,6 @@ The cache cannot be stale: an append is kept under the leadership that made it, 
 truncates, and only appends in the active segment, which is not compacted, are used.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Hashable, Sequence
 from typing import Final

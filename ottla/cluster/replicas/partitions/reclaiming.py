@@ -19,8 +19,6 @@ Any other split must free at least one *step*, a sixteenth of the log. Pieces ha
 they are later deleted whole, and are not copied again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence

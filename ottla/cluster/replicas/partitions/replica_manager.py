@@ -40,8 +40,6 @@ Damage that a reader finds in an open log, be it a wrong checksum or a bad secto
 same way, if other replicas are in sync.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import Executor

@@ -1,7 +1,5 @@
 """What a leader sends a follower of one partition in one message."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """A topic's settings in the form in which its partitions use them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, cast
 

@@ -1,7 +1,5 @@
 """The state that all partitions of one data directory share, whether leaders or followers."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory

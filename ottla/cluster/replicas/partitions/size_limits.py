@@ -16,8 +16,6 @@ tombstones. The limit deletes nothing but finished jobs. Retention, compaction a
 on closed segments, so every replica rolls at a fraction of its share.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor

@@ -14,8 +14,6 @@ What a writer is about to give back does not count against producers, up to half
 (:attr:`SpareSpace.lent_bytes`). All of this is used on the event loop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, Self
 

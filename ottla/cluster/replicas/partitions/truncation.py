@@ -11,8 +11,6 @@ look into (:mod:`ottla.storage.directory.kept_records`). The truncation waits un
 It is an alarm only if the records may have been acknowledged (:mod:`ottla.replication.loss_risk`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -7,8 +7,6 @@ reader had found it (:meth:`~ottla.cluster.replicas.partitions.partition.Partiti
 if other replicas are in sync, this one is rebuilt from them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import Executor
 from functools import partial

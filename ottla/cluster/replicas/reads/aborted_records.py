@@ -6,8 +6,6 @@ aborted entirely or not at all. Markers are kept, so that a consumer usually adv
 sees no record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from ottla.common.record.batch import split_batches

@@ -1,7 +1,5 @@
 """Completes a read of many small batches, which storage cuts short to keep each step brief."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from ottla.cluster.replicas.partitions.partition import Partition

@@ -9,8 +9,6 @@ records are usually cached, because the kernel reads ahead too; but reading them
 pages for later ones, which would delay every producer by milliseconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Container

@@ -25,8 +25,6 @@ beyond the end of the log  OFFSET_NOT_AVAILABLE: this follower lags behind the p
 =========================  ====================================================================
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from concurrent.futures import Executor

@@ -5,8 +5,6 @@ other partitions wait for that. So a message has a fixed amount of work. It also
 leader's broker has written since the previous one, so that a replica gains on any producer.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory

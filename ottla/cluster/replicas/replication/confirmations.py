@@ -1,7 +1,5 @@
 """The reads that wait for their followers' echoes; see :mod:`ottla.replication.confirmation`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Mapping

@@ -15,8 +15,6 @@ records it never received. Its latest known epoch then ends at its log end, even
 whose last epoch is later: both logs share everything below that offset.
 """
 
-from __future__ import annotations
-
 from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import LeaderEpoch, Offset
 from ottla.storage.log.leader_epochs import EpochEnd, LeaderEpochs

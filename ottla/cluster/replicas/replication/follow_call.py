@@ -3,8 +3,6 @@
 :mod:`ottla.cluster.rpc.follow` implements it. Messages are encoded, and arrive in order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

@@ -8,8 +8,6 @@ into the message, and read from it without copying.
 A follower of 0.7.0 sends a message per acknowledgement until it has received a packed response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from struct import Struct

@@ -13,8 +13,6 @@ rechecked with each new cluster image, and rejected only after ``DEFERRED_MS``, 
 retries would make leader changes slow.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Executor

@@ -8,8 +8,6 @@ A follower must match the metadata log: a broker of this cluster with its curren
 second stream has abandoned the first, including anything still in flight on it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

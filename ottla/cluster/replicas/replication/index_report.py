@@ -4,8 +4,6 @@ Copying a log is much faster than indexing it. So a partition is checked before 
 acknowledgement outside a round, by which it could join the in-sync set, and at each heartbeat.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from ottla.cluster.replicas.partitions.follower import Following

@@ -26,8 +26,6 @@ partition a new epoch even if the set is unchanged, which voids all duplicates, 
 that epoch from the metadata log as usual.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from itertools import islice

@@ -17,8 +17,6 @@ indexes are far behind (:mod:`ottla.cluster.replicas.replication.index_report`).
 A call that ends is reopened: at once if it had worked, and with backoff if it is rejected.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial

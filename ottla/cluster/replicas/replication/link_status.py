@@ -1,7 +1,5 @@
 """Why a follower's link to a leader does not work, for the log and for ``ottla doctor``."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -16,8 +16,6 @@ A broker whose directory has failed stops replicating, so that leaders remove it
 replicas: it could lose what it acknowledged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from concurrent.futures import Executor

@@ -10,8 +10,6 @@ heartbeats, which repeat the last acknowledgement, become inputs of the partitio
 leader rejects one, the partition is no longer sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, cast
 

@@ -30,8 +30,6 @@ gets one turn per message, so a busy one does not starve the others.
   it negative. So a follower's unprocessed data is bounded by its credit plus one message.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence

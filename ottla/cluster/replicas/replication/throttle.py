@@ -7,8 +7,6 @@ rate, so an idle stream cannot save up for a burst.
     rate ──► [ bucket ] ──► a portion, as soon as there are PORTION_BYTES (or the bucket is full)
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.model.limits import KIB

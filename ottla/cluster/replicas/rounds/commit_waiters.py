@@ -17,8 +17,6 @@ Everything runs on the event loop. Check the high watermark and then watch, with
 between. A waiter cannot be cancelled: it ends with its commit, a failure, or its deadline.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from bisect import insort

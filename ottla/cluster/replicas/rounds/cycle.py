@@ -21,8 +21,6 @@ Rules for the shell
 3. After :meth:`RoundCycle.on_written`, deliver the result, then call :meth:`RoundCycle.finish`.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Final
 

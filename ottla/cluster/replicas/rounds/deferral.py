@@ -12,8 +12,6 @@ becomes durable, the part waits here to be applied. If the round is diverted or 
 settles, which withdraws the part.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Protocol
 

@@ -17,8 +17,6 @@ Applying cannot fail (:func:`~ottla.storage.log.appending.append_acknowledged`),
 releases no entry until its records are synced in their logs.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from operator import attrgetter

@@ -9,8 +9,6 @@ Released entries may have records that were deleted since, so *scrubbing* overwr
 zeros. Periodic scrubbing is one period behind: by then, a busy broker has overwritten them anyway.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 The journal grows on another thread, so that no round waits for that.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor

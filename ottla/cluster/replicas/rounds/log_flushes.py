@@ -1,7 +1,5 @@
 """The state of one log that the rounds and the log's partition share."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, Protocol
 

@@ -21,8 +21,6 @@ Rules
   :meth:`LogSyncs.barrier` has returned, it is not flushed again and may be closed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

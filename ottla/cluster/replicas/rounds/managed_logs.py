@@ -5,8 +5,6 @@ truncated, deleted or created: replay could lose or restore records. The methods
 :class:`ManagedLogs` wait until each of these is safe.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, Protocol
 

@@ -3,8 +3,6 @@
 Its parts are in the journal's format, so neither the leader nor a follower converts them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from struct import error as StructError  # noqa: N812

@@ -17,8 +17,6 @@ Rules for the shell
 2. Report each follower that a round was sent to, and each of its acknowledgements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from math import inf
 from typing import Final

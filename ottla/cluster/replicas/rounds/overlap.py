@@ -9,8 +9,6 @@ row:
 * The leader's own event loop had spare time.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final

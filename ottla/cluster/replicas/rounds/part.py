@@ -5,8 +5,6 @@ journal has it. Neither can commit anything while followers are awaited. It is s
 the journal and the last follower have responded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Protocol
 

@@ -5,8 +5,6 @@ examines them all when it builds its next message. So a partition that changes m
 is examined once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

@@ -22,8 +22,6 @@ large, if it has rolled a segment, or if the journal is full.
 :mod:`ottla.cluster.replicas.rounds.journal_checkpoints` frees the journal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence

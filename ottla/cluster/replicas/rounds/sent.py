@@ -7,8 +7,6 @@ that catch up. The message also carries the new high watermarks of other partiti
 An acknowledgement names only the round's number, and the parts that it excludes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, Protocol

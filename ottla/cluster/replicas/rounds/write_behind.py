@@ -6,8 +6,6 @@ leader's batch can be read from memory for one to two intervals, and a busy log 
 call per pass. After large appends a pass starts early, which bounds memory use.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from typing import Final

@@ -8,8 +8,6 @@ A link that dies silently is found by pings. Silence is counted in ticks of a ti
 this process is not held against the peer. Any received byte ends it, so a slow link is not dead.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple, cast

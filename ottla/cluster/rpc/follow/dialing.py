@@ -14,8 +14,6 @@ the leader's response counts:
   call that stays silent is kept, and when a follower returns to the replication port.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

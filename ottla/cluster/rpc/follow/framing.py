@@ -16,8 +16,6 @@ for the shell. Messages that exceed the peer's window wait in :attr:`Framing.uns
 must stop while there are any.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from enum import IntEnum

@@ -5,8 +5,6 @@ current certificates, the guard, and the follower's identity. Bytes that are not
 that are not brokers, get a closed connection and a line in the log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import socket

@@ -4,8 +4,6 @@ Followers come here if the leader has no replication port, if a firewall blocks 
 older than 0.7.0. Messages pass as bytes, so the generated stubs are not used.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator

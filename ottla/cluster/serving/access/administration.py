@@ -4,8 +4,6 @@ A topic that a caller may not describe is not listed. A request that names it is
 exists or not, and a request that has its id does not learn its name.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from typing import Final, Protocol
 

@@ -5,8 +5,6 @@ denied clients retry, a denial is logged once per caller, operation and resource
 ten minutes or a change of the ACLs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Authorizes requests about groups and transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final, cast
 

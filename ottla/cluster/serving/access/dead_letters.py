@@ -9,8 +9,6 @@ the user who made these settings must be allowed to read the source. A group may
 topic at any time, so that user is stored with the setting, and checked before each write.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Authorizes the delivery of records to share groups: READ on the group and on each topic."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 

@@ -5,8 +5,6 @@ Scheduled records belong to their target, whichever groups read it. Changing the
 rights with which a producer replaces or cancels one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cluster.api.jobs import JobsService

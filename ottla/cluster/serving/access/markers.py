@@ -1,7 +1,5 @@
 """Keeps clients from committing transactions with markers, which only a coordinator may do."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cluster.api.transactions import Outcome, TransactionMarker, TransactionMarkersService

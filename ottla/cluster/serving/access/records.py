@@ -1,7 +1,5 @@
 """Authorizes producing, fetching and offset lookups."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 
 from ottla.cluster.api.access import CALLER

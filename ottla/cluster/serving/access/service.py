@@ -1,7 +1,5 @@
 """The service for ACLs and passwords, and the function that puts all services under ACLs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from ottla.cluster.api.access import Caller

@@ -3,8 +3,6 @@
 :mod:`ottla.cluster.serving.access.coordination` has already checked the right on the group.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cluster.api.access import CALLER

@@ -5,8 +5,6 @@ do not depend on it: while nothing can be stored, this broker keeps its result f
 and then examines the topic again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads the latest keys of a topic from its leaders, without regard to the caller's rights."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import batched

@@ -1,7 +1,5 @@
 """Tells contracts and their schemas to the callers who may describe a topic."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 

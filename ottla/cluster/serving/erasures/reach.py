@@ -4,8 +4,6 @@ The caller has caught up with the metadata. A leader of that image's epoch, or o
 every record that was acknowledged before the request arrived.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 Keys and values go no further than this package: the controller and the log get digests and counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Turns an erasure with what brokers and copies report into the status that one caller may see."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple, Self

@@ -9,8 +9,6 @@ A hold lives in one leader's memory, and expires if the erasure does not come. T
 therefore rejects a reach that is old, or whose leaders have changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Final

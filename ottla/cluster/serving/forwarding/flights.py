@@ -11,8 +11,6 @@ therefore begins after a pause of the same length.
 A flight that takes long is not waited for, nor are its leaders until they are fast again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -9,8 +9,6 @@ A run, or the pause before a retry, is abandoned when the partition gets a new l
 run names the old leader epoch, so it cannot arrive late at a later leader.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Sequence

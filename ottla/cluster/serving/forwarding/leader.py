@@ -4,8 +4,6 @@ Each batch is validated like a client's, and has its own result. A rejected batc
 the next one, but a transient failure ends the run, so that a retry cannot change the order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import Executor
 from functools import partial

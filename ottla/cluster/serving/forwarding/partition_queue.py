@@ -10,8 +10,6 @@ one, so that only the invalid one fails. They start with the rejected batch's nu
 attempt did append that batch, the number is taken, and they fail instead of being appended twice.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """What the forwarder queues: *chunks* of records, and the request that waits for their commit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ that number again for new records, which would be acknowledged and lost. So the 
 committed batch and compares. Timestamps are not compared, because each broker sets its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import Executor
 from contextlib import suppress

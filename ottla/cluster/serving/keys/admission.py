@@ -1,7 +1,5 @@
 """What every write to a topic with ``key.index=true`` passes, whichever protocol it came by."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -10,8 +10,6 @@ such as a conflict, a repeat or a long wait, the member *leaves*: nothing was ap
 served alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final

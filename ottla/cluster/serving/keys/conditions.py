@@ -1,7 +1,5 @@
 """What the last records of keys mean to a request, and when it may be told. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec import Struct, field

@@ -8,8 +8,6 @@ Leaders stamp these records, so they expire in the order of their offsets. A rec
 earlier one does, even if the clocks of two leaders disagreed about that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import Executor
 from typing import Final

@@ -11,8 +11,6 @@ Compaction stays below the checkpoint, so the last case needs a file that has lo
 rebuild :attr:`KeyIndex.end_offset` starts again from 0, and queries in progress fail.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor

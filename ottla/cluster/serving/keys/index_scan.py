@@ -1,7 +1,5 @@
 """Reads the next stable records of a log for its key index, as bulk work."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Executor

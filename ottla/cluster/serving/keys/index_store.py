@@ -11,8 +11,6 @@ Flushes and merges claim their disk space (:mod:`ottla.cluster.replicas.partitio
 a merge does not fit, newer runs are merged instead, so that their number stays small.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor

@@ -4,8 +4,6 @@ One task scans the logs in turns, and flushes. Indexes that a request waits for 
 turn. The second task merges runs, which can take seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from operator import attrgetter
 

@@ -13,8 +13,6 @@ read. Concurrent appends take these steps together
 **A listing** is a read of the whole log's end, after which the index alone has every key.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import (

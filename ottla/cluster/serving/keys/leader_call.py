@@ -1,7 +1,5 @@
 """One call at a partition's leader: its deadline, and the error that names what it waited for."""
 
-from __future__ import annotations
-
 import asyncio
 from enum import Enum
 from typing import Final

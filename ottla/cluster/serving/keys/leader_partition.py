@@ -5,8 +5,6 @@ watermarks that make a state permanent. It exists only while the partition has c
 afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final

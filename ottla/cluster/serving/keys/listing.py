@@ -7,8 +7,6 @@ also gives the keys of the next few pages, which are kept until then.
 A page ends when it is full or its time is up, so it may have no keys although more follow.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Mapping, Sequence

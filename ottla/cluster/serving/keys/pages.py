@@ -3,8 +3,6 @@
 A cursor is ``INCARNATION-PARTITION-DIGEST``. Brokers keep nothing for it, so it never expires.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import partial

@@ -4,8 +4,6 @@ Small batches in memory or in the page cache are read on the event loop. Others 
 decompressed on threads, a few at a time, and searched in slices.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Checks requests by key against their limits, finds their partitions, and builds their batches."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ A result is a copy in the sense of :mod:`ottla.cluster.serving.forwarding.copy_g
 an erasure's reach, or its leader has compared it with that erasure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cluster.api.erased_jobs import ErasedJobs

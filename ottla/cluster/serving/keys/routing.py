@@ -4,8 +4,6 @@ Every attempt names the leadership in this broker's current metadata. All attemp
 carry the same batch, with its publisher and number, so a leader appends it at most once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, cast
 

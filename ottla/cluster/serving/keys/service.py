@@ -6,8 +6,6 @@ size of a response is known only after the read. If it does not fit the memory f
 dropped, and read again when it does.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial

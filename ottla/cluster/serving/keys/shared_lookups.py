@@ -1,7 +1,5 @@
 """Lets the concurrent requests of a partition share one lookup in its index, and so one thread."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """The bounds of a broker's key indexes. Tests and the simulation make them small."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from ottla.model.limits import MIB

@@ -12,8 +12,6 @@ So the start may move forward at any time, which bounds the memory. Requests the
 index. A tail belongs to one leader epoch, in which the log is never truncated.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Sequence
 

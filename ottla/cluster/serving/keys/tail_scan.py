@@ -5,8 +5,6 @@ any other. What is too long to scan, or may have been compacted or erased, is le
 index.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Generator, Sequence
 from functools import partial

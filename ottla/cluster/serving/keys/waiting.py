@@ -1,7 +1,5 @@
 """The requests that wait for keys of one partition to change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager

@@ -8,8 +8,6 @@ the first attempt has all batches that exist, so the plan with the most is sent.
 Once a request has turned out to be new, so are the later ones of its publisher.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ A request waits while the bound is reached. One topic may use only part of the m
 unavailable topic does not block the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from typing import Final

@@ -4,8 +4,6 @@ The leader's checks are made here first, with the same functions. So an invalid 
 request before anything is appended, and does not fail a batch that other requests share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 from zlib import crc32

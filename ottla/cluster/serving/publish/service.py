@@ -7,8 +7,6 @@ each leader recognises those that it already has (:mod:`ottla.cluster.serving.fo
 :mod:`ottla.cluster.serving.publish.growth` keeps that true after partitions were added.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import suppress

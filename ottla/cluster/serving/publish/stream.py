@@ -6,8 +6,6 @@ gaps in the numbers, so it could otherwise overtake a failed request, whose repe
 reject.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable

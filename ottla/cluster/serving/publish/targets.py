@@ -1,7 +1,5 @@
 """Finds the topic of a publish request, with the caller's rights, and creates it if allowed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final

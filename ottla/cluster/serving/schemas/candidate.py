@@ -1,7 +1,5 @@
 """Examines a submitted schema against states of the registry. The checker does the parsing."""
 
-from __future__ import annotations
-
 import hashlib
 import zlib
 from collections.abc import Sequence

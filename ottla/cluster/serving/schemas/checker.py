@@ -1,7 +1,5 @@
 """Parses and compares the registry's schemas in a worker process."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.common.schemas import check_worker

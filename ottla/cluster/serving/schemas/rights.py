@@ -6,8 +6,6 @@
   subjects or the whole registry, and importing, which chooses ids.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 

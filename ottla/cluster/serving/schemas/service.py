@@ -7,8 +7,6 @@ A new schema is parsed and compared here, and the controller only confirms that 
 changed meanwhile (:mod:`ottla.controller.schemas`). If it has, the comparison is repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import (
     AsyncIterator,

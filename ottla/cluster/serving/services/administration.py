@@ -7,8 +7,6 @@ The description of the metadata quorum is this broker's own view: its links and 
 brokers may disagree, and that is often what an operator wants to know.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import Executor

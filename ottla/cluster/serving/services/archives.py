@@ -1,7 +1,5 @@
 """Runs the checks of ``ottla archive``. One may take hours, so its client polls."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import Executor
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ Permitted operations on topics, groups and settings are logged where they are au
 (:mod:`ottla.cluster.serving.access.authorizer`).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.api.access import CALLER

@@ -11,8 +11,6 @@ Before a restore replaces a paused topic, it sends a request without batches. Th
 that the log has its final, committed end (:mod:`ottla.tools.backup.restore_deleted`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Sequence

@@ -6,8 +6,6 @@ would hold the GIL, and delay every wake-up of the loop. The codecs release the 
 batches use them on a thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Generator, Iterable
 from functools import partial

@@ -23,8 +23,6 @@ and waits until it falls to the quota. This has the same result without the samp
 This state machine does no I/O: time comes from its caller.
 """
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

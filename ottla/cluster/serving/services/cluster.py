@@ -6,8 +6,6 @@ names its leaders. If it cannot be created, only that topic gets an error. ``__s
 is created by any request that names it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Final

@@ -5,8 +5,6 @@ The controller does not know whether a topic has records, so the broker that get
 the leaders. A mirror's copy follows its source.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Mapping

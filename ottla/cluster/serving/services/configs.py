@@ -15,8 +15,6 @@ cluster-wide defaults include only values that are set. Advertised addresses are
 clients get them, even if they are not configured.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ One measurement runs at a time, on a thread. It takes as long as there are files
 reused for a multiple of that time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

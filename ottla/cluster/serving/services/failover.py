@@ -8,8 +8,6 @@ librdkafka (2.16) loses up to a second in each of two ways, because it looks aga
   with that broker. So a broker that was just fenced is still listed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -11,8 +11,6 @@ offsets the client moved, that changed, or that returned records, an error or a 
 A fetch without a session is a session of one poll.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor

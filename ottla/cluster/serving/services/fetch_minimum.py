@@ -8,8 +8,6 @@ response, a quota, credit or memory), the reader has a backlog that waiting woul
 A read that ends with a segment or an archived chunk is followed by another, so it ends no wait.
 """
 
-from __future__ import annotations
-
 from ottla.cluster.api.services import FetchLimits, PartitionFetched
 
 

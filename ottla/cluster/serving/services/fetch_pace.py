@@ -1,7 +1,5 @@
 """Decides when the reads for one response give way to other work, and in which class they go on."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import Final
 

@@ -15,8 +15,6 @@ batch is sent even if it exceeds the remaining credit; the debt carries over. So
 grants little credit is slow, but never stuck.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """Checks requests about jobs, and passes them to the delivery service or to the scheduler."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence, Sized
 from typing import Final

@@ -14,8 +14,6 @@ A watch holds a set of names, never an image. So a slow client costs no more tha
 and gets only the latest state.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Collection, Iterable, Sequence
 from functools import partial

@@ -12,8 +12,6 @@ has an archive, the controller first commits the new start. Otherwise it records
 in case the replicas lose their files.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor

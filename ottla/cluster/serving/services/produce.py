@@ -33,8 +33,6 @@ transaction's first record, that method also verifies that the partition is part
 itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial

@@ -9,8 +9,6 @@ rejects the older epoch once it has a batch with the new one. Epochs have 16 bit
 has exhausted them gets a new id.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -20,8 +20,6 @@ A topic prefix has a rate that all clients share, in addition to their own. If s
 match, the longest applies. Clients that may not write to a topic cannot use up its rate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ and keeps the differences in an operator's terms: a broker went down, new leader
 setting. Nothing runs while nothing changes. The history is kept in memory, from the broker's start.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -30,8 +30,6 @@ A batch is no longer awaited when it is appended or permanently rejected, or whe
 gone on to retry a later one (:data:`AWAITED_MS`).
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import Final
 

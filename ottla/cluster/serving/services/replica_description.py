@@ -1,7 +1,5 @@
 """Describes this broker's replicas, for descriptions and metrics."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from typing import Final
 

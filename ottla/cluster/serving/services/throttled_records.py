@@ -5,8 +5,6 @@ acknowledgements and records slow the client down by themselves. A write waits b
 appended, so a client gains nothing by not waiting for its response. A read waits before it is sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable, Sequence
 from typing import Final

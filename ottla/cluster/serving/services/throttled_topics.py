@@ -4,8 +4,6 @@ Each partition costs the controller and a broker work that delays other requests
 quota nothing is done, and the error says how long to wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from ottla.cluster.api.metadata_cache import MetadataCache

@@ -11,8 +11,6 @@ The controller decides which changes are allowed and limits their size, except f
 Descriptions come from this broker's image and from its own logs; no other broker is asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Final

@@ -6,8 +6,6 @@ there is no span. Spans are created when the results are known, so an abandoned 
 open.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -15,8 +15,6 @@ that a partition sees has another sequence, an earlier batch was lost in transit
 so appending this one would reorder them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ have the rights of a broker. Those that wait do so at their target, so that an i
 causes no traffic between brokers. Requests by key reach their leaders in the same way.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple, Protocol
 
 from msgspec import Struct

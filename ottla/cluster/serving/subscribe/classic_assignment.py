@@ -6,8 +6,6 @@ topics co-partitioned. A partition that a cooperative member still owns is withh
 owner; that member revokes it and rejoins, and the next generation assigns it (KIP-429).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

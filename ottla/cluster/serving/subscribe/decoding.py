@@ -1,7 +1,5 @@
 """Decodes batches into records for subscriptions, in turns that leave the event loop to others."""
 
-from __future__ import annotations
-
 import asyncio
 from array import array
 from bisect import bisect_left, bisect_right

@@ -6,8 +6,6 @@ for one record. A leader that has records queues for a *grant*, its share of the
 without waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ottla.model.ids import BrokerId

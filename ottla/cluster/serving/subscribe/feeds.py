@@ -12,8 +12,6 @@ A waiting read takes its turns among the deliveries. While a crowd of subscripti
 records therefore collect into one chunk, and the crowd stays at one position and shares a response.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right, insort
 from collections import deque

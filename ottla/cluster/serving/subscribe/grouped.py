@@ -4,8 +4,6 @@ However it ends, such a subscription stores what was acknowledged and leaves its
 successor starts at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from collections.abc import Hashable, Sequence

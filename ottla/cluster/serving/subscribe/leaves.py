@@ -8,8 +8,6 @@ A static member's temporary leave is not forwarded, because the new coordinator 
 (:mod:`ottla.coordinator.consumer.group`).
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from ottla.cluster.api.deadline import Deadline

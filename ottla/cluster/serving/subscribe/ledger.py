@@ -11,8 +11,6 @@ Records that trickle in, or have gaps between their offsets, cost a run each. So
 broker share a budget, beyond which those with more than an equal share get no further records.
 """
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect_right, insort
 from collections.abc import Callable, Hashable, Sequence

@@ -3,8 +3,6 @@
 It uses the consumer protocol, or the classic one in a group that cannot have members of both.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ response holds. So the poll with the last response's position continues the same
 stream would. This only saves work: any other poll opens a new one at its position.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from ottla.cluster.api.access import Caller

@@ -1,7 +1,5 @@
 """Routes a subscription's calls to leaders and coordinators, and retries them through failovers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

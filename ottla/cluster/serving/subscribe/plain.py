@@ -6,8 +6,6 @@ Subscriptions that take the same records and reach the same position get one del
 encoded once. Each has passed its own checks of rights and quotas by then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ottla.cluster.api.subscribe import (

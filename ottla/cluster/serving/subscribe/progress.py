@@ -10,8 +10,6 @@ next owner neither repeats nor overtakes them. That wait has two bounds: the cli
 acknowledging, and must be done within its acknowledgement timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ letters keeps its settings. A queue holds back the retention of each topic that 
 A caller without the rights cannot subscribe, because its failed records would be dropped.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.cluster.api.access import CALLER, Caller

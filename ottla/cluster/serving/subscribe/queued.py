@@ -9,8 +9,6 @@ A partition whose archive cannot be read is retried while the others deliver. Th
 error when it would otherwise wait. The error ends a subscription only if that holds no records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ needs a bulk read and too many are ahead, and otherwise waits for a read. Only d
 looked at, and they take turns, so idle partitions cost nothing and busy ones starve no other.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Iterator
 from typing import Final, Protocol

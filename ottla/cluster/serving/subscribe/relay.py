@@ -3,8 +3,6 @@
 A link's share sessions end with it, so the records of a broker that dies are released at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, cast

@@ -3,8 +3,6 @@
 Heartbeats that change nothing are sent from here, for as long as the subscription's call waits.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

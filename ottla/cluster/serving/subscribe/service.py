@@ -8,8 +8,6 @@ records must then be delivered again, so a broker ends its groups' subscriptions
 it was fenced.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

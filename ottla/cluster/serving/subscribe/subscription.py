@@ -3,8 +3,6 @@
 Nothing is prepared for a client that does not ask, so a slow subscriber delays only itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Hashable, Sequence

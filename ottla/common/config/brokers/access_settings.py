@@ -1,7 +1,5 @@
 """The settings of access control: their rows in the table, and their typed values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Final
 

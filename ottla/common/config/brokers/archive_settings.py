@@ -1,7 +1,5 @@
 """The broker's settings of the archive: their rows for the table."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.config.brokers.broker_setting import BrokerSetting, Section

@@ -9,8 +9,6 @@ Topic defaults remain text here (:attr:`BrokerConfig.values`).
 each topic's own settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """One row of the table of broker settings: its key, allowed values, default and description."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """The broker's compaction settings, most of which can be changed at runtime."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

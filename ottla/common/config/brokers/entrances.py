@@ -15,8 +15,6 @@ console                         gRPC does, or clients are restricted and others 
 Open and closed listeners may run side by side while clients move. ``ottla doctor`` fails meanwhile.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """The settings for filling new brokers: their rows for the table, and their values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 Names, meanings and defaults are Kafka's, except that the number of members is limited by default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Parses and validates the gRPC listeners, including the inter-broker listener."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The settings of the HTTP API: their rows in the table, and their typed values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

@@ -5,8 +5,6 @@ tunes a component which Ottla builds differently is accepted, and described with
 set. A setting that promises a behaviour accepts only the value that is true of Ottla.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from ottla.common.config.brokers.broker_setting import BrokerSetting, Section

@@ -1,7 +1,5 @@
 """How brokers authenticate to each other: the rows of these settings, and their typed values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -8,8 +8,6 @@ A setting takes part because its declaration has :class:`~ottla.common.config.de
 Code that acts on one must read it from ``ConfirmedSettings``, not from the broker's configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from math import inf

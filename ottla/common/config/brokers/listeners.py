@@ -10,8 +10,6 @@ clients in several networks.
 is then written without a name: ``0.0.0.0:7092``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The settings of the schema registry's listener: their rows in the table, and their values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The setting for a group whose committed offset was deleted, for all groups and for one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ The controller rejects a change that breaks one. It never sees a change of the b
 ``ottla doctor`` applies the same rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 

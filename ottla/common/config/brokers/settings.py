@@ -14,8 +14,6 @@ An invalid value is rejected with :exc:`~ottla.model.errors.InvalidConfigError`,
 the key, the value and the allowed values.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Mapping
 from typing import Final

@@ -5,8 +5,6 @@ Ottla's own. A group can override most of the brokers' settings under the key wi
 and has a few that the brokers do not have.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final

@@ -10,8 +10,6 @@ named ``ottla`` or ``ottla-*`` have our prefix, and are ignored.
 Each value keeps its origin, so that an error message can name it.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Names, meanings and defaults are Kafka's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

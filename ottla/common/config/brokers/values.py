@@ -5,8 +5,6 @@ returns the *canonical* form of a text, which is the same for all spellings of a
 if the text is invalid.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import Final, Protocol

@@ -8,8 +8,6 @@ with an id from an earlier release (:mod:`ottla.common.schemas.bare_bytes`), dat
 its own length is read as release 0.3.0 wrote it, and is written that way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache, cached_property, partial
 from typing import Any, Final

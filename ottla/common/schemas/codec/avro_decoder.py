@@ -8,8 +8,6 @@ A union is the value of its branch. Where that would lose the branch, a record i
 taken for a string is written in Avro's form, such as ``{"bytes": "YQ=="}``.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator
 from decimal import Decimal

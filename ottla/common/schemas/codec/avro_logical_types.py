@@ -5,8 +5,6 @@ string, or from the underlying value itself. Data that Python cannot represent, 
 10000 or a timestamp in nanoseconds, stays in its underlying form.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ types, an enum is its index, and each branch of a union is a record that has the
 its only field. Only null and one other branch need no such records.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 from functools import cache, partial

@@ -5,8 +5,6 @@ can stand for a message with a thousand fields. So a decoder pays for every valu
 :class:`Budget`, before it builds the value.
 """
 
-from __future__ import annotations
-
 import math
 import reprlib
 import struct

@@ -1,7 +1,5 @@
 """Joins a schema's conversions with the library that writes its bytes, for Avro and Protobuf."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache, partial
 from typing import Any

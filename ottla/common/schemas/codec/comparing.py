@@ -4,8 +4,6 @@ A value whose class is not the declared one only has to be equal, such as 5 in a
 ``float``. A list and a tuple with equal items count as equal there.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Converts between the bodies of records and JSON, in turns of bounded time and size."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Where JSON lacks a field, msgspec leaves the default in the class, and later wri
 without the field. An equal key would then have other bytes, and the next reader its own default.
 """
 
-from __future__ import annotations
-
 from dataclasses import is_dataclass
 from typing import Any
 

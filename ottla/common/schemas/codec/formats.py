@@ -1,7 +1,5 @@
 """Builds the codec of a schema, importing only the libraries of its format."""
 
-from __future__ import annotations
-
 from ottla.common.schemas import parsing
 from ottla.common.schemas.codec.base import Codec
 from ottla.common.schemas.errors import InvalidSchemaError

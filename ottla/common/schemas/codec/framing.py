@@ -14,8 +14,6 @@ Other data can begin with a zero, too, such as a big-endian integer. So a frame 
 which holds if the registry has the id and the data matches that schema to its last byte.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 from uuid import UUID

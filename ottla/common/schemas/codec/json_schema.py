@@ -4,8 +4,6 @@ Only encoding validates. A schema's patterns can take exponential time, and a re
 invalid data is better off than one that is shown nothing.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

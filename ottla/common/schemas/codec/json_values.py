@@ -8,8 +8,6 @@ Two things are beyond those libraries, and are done here: a union whose members 
 fields tells apart, and a model that writes a field under a name that it does not read.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 from collections.abc import Callable, Mapping

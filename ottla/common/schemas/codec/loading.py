@@ -11,8 +11,6 @@ A later version may narrow a scalar, such as from a string to a UUID, and still 
 old value that the narrower type cannot hold is then a mismatch, unless the class declares both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from decimal import Decimal

@@ -3,8 +3,6 @@
 Writers and readers use the same order, so a value comes back as the member that it was sent as.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from enum import Enum, IntEnum
 from types import NoneType

@@ -3,8 +3,6 @@
 Neither library is imported here: an application that has such a value has imported it already.
 """
 
-from __future__ import annotations
-
 import copy
 import sys
 from datetime import date, timedelta

@@ -5,8 +5,6 @@ of its own type before one that converts it. A dictionary that fits several reco
 name its record. Avro's ``{"string": "a"}`` selects a branch, too.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Mapping

@@ -9,8 +9,6 @@ them: fields keep the names that the schema gives them, 64-bit integers are numb
 without presence is included even if it has its default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Any, Final

@@ -5,8 +5,6 @@ A raw message is read as the library's object, and written as the arguments of i
 JSON mapping can express, such as ``Any``, and messages with extensions.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping

@@ -8,8 +8,6 @@ declared at each place. If the class cannot read it, the parts are still reviewe
 error names the field.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress

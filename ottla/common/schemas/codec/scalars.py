@@ -3,8 +3,6 @@
 The one exception is a fraction in a field of 32 bits, which is rounded to the nearest such number.
 """
 
-from __future__ import annotations
-
 import base64
 import math
 import struct

@@ -4,8 +4,6 @@ A *raw* value is one as the format's library reads or writes it. Each scalar con
 values, and each record and union knows how the library holds its parts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from types import NoneType

@@ -4,8 +4,6 @@ Ordinary values never come here, so they pay nothing for it. The values of numpy
 Python's and are tried again. Then the format's tolerant writer decides.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ottla.common.schemas.codec.base import DecodingLimitError, Write

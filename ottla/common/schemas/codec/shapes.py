@@ -4,8 +4,6 @@ A shape says what an annotation allows, whichever library defines the class: dat
 or pydantic. pydantic is recognised by its attributes, so only applications that use it import it.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import re

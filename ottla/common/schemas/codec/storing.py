@@ -5,8 +5,6 @@ for that member. Where the types alone do not prove that a value arrives unchang
 validators, :attr:`Stores.needs_proof` tells the caller to read each value back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum

@@ -4,8 +4,6 @@ The copies have the raw values of their originals, so the same conversions and l
 They round only to the precision that the schema declares, and NaN becomes null only where it may.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta

@@ -4,8 +4,6 @@ An assignor is a stateless function from members to their partitions. Its input 
 members' previous target assignments; a sticky assignor starts from those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from msgspec import Struct

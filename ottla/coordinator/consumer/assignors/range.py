@@ -7,8 +7,6 @@ of the other, as joins require. The price is imbalance (the first members get th
 topic), and partitions that move when members join or leave.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ottla.coordinator.consumer.assignors.assignor import MemberToAssign

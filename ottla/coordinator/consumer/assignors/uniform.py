@@ -12,8 +12,6 @@ least loaded, until no move improves their balance. This terminates because ever
 sum of the squared loads. In the end, two members with the same subscription differ by at most one.
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping

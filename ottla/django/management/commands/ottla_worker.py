@@ -1,7 +1,5 @@
 """``manage.py ottla_worker``: one worker per queue, until SIGTERM or Ctrl-C."""
 
-from __future__ import annotations
-
 import asyncio
 from argparse import ArgumentParser
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Concurrent requests open more connections, so that a waiting fetch delays nothin
 that fails, or whose request is cancelled, is closed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -3,8 +3,6 @@
 The format is recognised by its first bytes. All functions raise :exc:`ValueError`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

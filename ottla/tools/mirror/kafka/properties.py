@@ -3,8 +3,6 @@
 Other properties are ignored, as by those clients. No message repeats a secret.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import ssl

@@ -1,7 +1,5 @@
 """Asks a group's coordinator which topics it reads. Each function returns ``None`` if it cannot."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ottla.common.config.addresses import Address

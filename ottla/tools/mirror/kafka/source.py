@@ -3,8 +3,6 @@
 None changes the source: Metadata creates no topics, Fetch opens no session, and no group is joined.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A whole broker in this process, as an HTTP client sees it."""
 
-from __future__ import annotations
-
 import itertools
 from contextlib import asynccontextmanager
 

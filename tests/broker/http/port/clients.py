@@ -1,7 +1,5 @@
 """An HTTP client on the event loop that sends exactly what a test says."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import asynccontextmanager

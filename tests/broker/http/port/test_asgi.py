@@ -1,7 +1,5 @@
 """Pages of an application are served behind the HTTP port, within its bounds."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """The HTTP port answers what it should, refuses the rest in a sentence, and is never blocked."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -1,7 +1,5 @@
 """Three brokers with a listener each, and the APIs of the first."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

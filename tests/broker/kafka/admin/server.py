@@ -1,7 +1,5 @@
 """The metadata and administration APIs in front of a controller, asked without a socket."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from concurrent.futures import Executor
 from typing import cast

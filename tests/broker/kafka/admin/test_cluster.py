@@ -1,7 +1,5 @@
 """Brokers, partitions, features and the quorum are administered as Kafka's tools expect."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings are described and changed as Kafka's tools expect."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.broker.kafka.admin.describe_configs import DESCRIBED_RESOURCES_MAX

@@ -1,7 +1,5 @@
 """Clients get brokers and topics as they expect them; topics are created where they may be."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import UUID
 

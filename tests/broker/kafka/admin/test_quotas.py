@@ -1,7 +1,5 @@
 """Quotas of clients are set, described and refused as Kafka does it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.messages.alter_client_quotas import (

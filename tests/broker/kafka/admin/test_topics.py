@@ -1,7 +1,5 @@
 """Topics are created, deleted and grown as Kafka's tools expect, each for itself."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

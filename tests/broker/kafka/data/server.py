@@ -3,8 +3,6 @@
 What tests ask by methods goes through the codec of its version, there and back.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Fetch of Kafka gives batches as they are stored, waits as asked, and fails by partitions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

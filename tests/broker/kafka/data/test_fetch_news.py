@@ -1,7 +1,5 @@
 """A fetch session notices every change of an idle partition, and pays nothing for the others."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A fetch session remembers what its reader requested, and returns what is new."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Mapping
 

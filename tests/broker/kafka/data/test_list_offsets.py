@@ -1,7 +1,5 @@
 """Kafka's ListOffsets finds positions by name and by time, each from the version that has it."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.builder import BatchBuilder

@@ -1,7 +1,5 @@
 """Epochs end where their records do, prefixes are deleted, producers get ids and are described."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

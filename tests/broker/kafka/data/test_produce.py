@@ -1,7 +1,5 @@
 """Produce of Kafka appends what was sent, and answers each version as it expects."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

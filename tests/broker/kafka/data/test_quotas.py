@@ -2,8 +2,6 @@
 waiting that long.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A broker that coordinates groups, asked by the messages of Kafka's clients as they are sent."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field

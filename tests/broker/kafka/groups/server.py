@@ -1,7 +1,5 @@
 """The requests of groups in front of a service that answers as the test says, through the wire."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, cast

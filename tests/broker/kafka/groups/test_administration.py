@@ -1,7 +1,5 @@
 """Groups are listed, described and deleted with Kafka's answers in each version."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.broker.kafka.authorized_operations import NOT_REQUESTED, EveryRight, operation_bits

@@ -1,7 +1,5 @@
 """Members of groups get Kafka's answers, in each version that they may speak."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

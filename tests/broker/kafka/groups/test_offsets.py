@@ -1,7 +1,5 @@
 """Offsets of groups are committed, fetched and deleted with Kafka's answers in each version."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.messages.offset_commit import (

@@ -1,7 +1,5 @@
 """Groups keep what clients of Kafka rely on, as they see it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

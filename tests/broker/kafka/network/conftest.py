@@ -1,7 +1,5 @@
 """Kafka servers that are closed after the test."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

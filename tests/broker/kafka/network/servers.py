@@ -1,7 +1,5 @@
 """A server with a few handlers of its own, on a real port, and clients that speak byte by byte."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections.abc import Awaitable, Callable, Sequence

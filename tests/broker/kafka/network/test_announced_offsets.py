@@ -1,7 +1,5 @@
 """A producer that is stuck with the offsets of its transaction is hung up on, and no other."""
 
-from __future__ import annotations
-
 from ottla.broker.kafka.apis import transaction_apis
 from ottla.broker.kafka.network.connection import KAFKA_ANNOUNCED_OFFSETS_TIME_MAX_MS
 from ottla.common.wire.api_keys import ApiKey

@@ -1,7 +1,5 @@
 """Requests of a connection are handled and answered in order, and bounded in what they take."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import struct

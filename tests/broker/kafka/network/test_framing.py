@@ -1,7 +1,5 @@
 """Requests are cut out of a stream of bytes wherever it is cut itself, and claim no memory."""
 
-from __future__ import annotations
-
 import random
 import struct
 

@@ -1,7 +1,5 @@
 """Requests of Kafka's protocol stand in the figures under their names, with Kafka's errors."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.broker.kafka.network.instruments import KafkaInstruments

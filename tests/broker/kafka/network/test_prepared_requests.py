@@ -1,7 +1,5 @@
 """A request that has to be prepared holds the next one back until it has begun, and no longer."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from typing import Any

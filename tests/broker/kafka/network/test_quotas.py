@@ -1,7 +1,5 @@
 """Clients are held back that take too much of the broker's time, or open too many connections."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """The server starts with the broker, counts connections, and sends whole responses at the end."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

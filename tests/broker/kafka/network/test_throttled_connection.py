@@ -1,7 +1,5 @@
 """After an answer that throttles its client, a connection begins nothing for as long as it says."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from typing import Any

@@ -1,7 +1,5 @@
 """Services for transactions that answer as the test says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 
 from ottla.cluster.api.lists import Listed

@@ -1,7 +1,5 @@
 """The requests of transactional producers mean what the service says, in every version."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

@@ -1,7 +1,5 @@
 """Markers of tools and offsets of transactions mean the same in every version."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A whole broker in this process, asked frame by frame through a real port."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, NamedTuple
 from uuid import UUID

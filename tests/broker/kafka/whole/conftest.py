@@ -1,7 +1,5 @@
 """One broker for the tests of a file, each on topics of its own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest_asyncio

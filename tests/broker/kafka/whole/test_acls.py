@@ -1,7 +1,5 @@
 """A broker that enforces no rules says so, which MirrorMaker takes as "there are none to copy"."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.messages.describe_acls import DescribeAclsRequest

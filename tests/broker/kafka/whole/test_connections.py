@@ -1,7 +1,5 @@
 """Clients of any kind and age can connect to a broker and find it."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

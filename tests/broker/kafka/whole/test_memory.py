@@ -1,7 +1,5 @@
 """Readers of both protocols share a broker's memory for responses, and give all of it back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

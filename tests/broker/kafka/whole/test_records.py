@@ -1,7 +1,5 @@
 """Records and their producers survive what happens to a broker."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

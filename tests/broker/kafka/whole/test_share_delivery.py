@@ -1,7 +1,5 @@
 """Share groups get and acknowledge records on a whole broker, by Kafka's protocol and by gRPC."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import count
 from uuid import UUID

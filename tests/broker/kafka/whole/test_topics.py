@@ -1,7 +1,5 @@
 """Asking for topics creates them when it should and never else."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.wire.messages.create_topics import (

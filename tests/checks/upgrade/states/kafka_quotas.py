@@ -1,7 +1,5 @@
 """Quotas, which only Kafka's protocol sets and describes; imported by the programs beside this."""
 
-from __future__ import annotations
-
 import io
 import socket
 import struct

@@ -6,8 +6,6 @@ group of its own name: ``first`` is committed, ``undone`` aborted, ``second`` co
 ``late`` and ``abandoned`` stay open.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from itertools import count

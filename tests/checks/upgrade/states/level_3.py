@@ -4,8 +4,6 @@ Every round fills the queue ``jobs-ROUND``. Its job ``done`` is finished, ``bad`
 ``again`` waits a day for its retry, and ``new`` was never delivered.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from itertools import count

@@ -4,8 +4,6 @@ Recorded deletions are part of :mod:`write_state`. ``test_archive.py`` covers th
 needs a store beside the data.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client import Admin, Consumer, Producer

@@ -4,8 +4,6 @@ The first round fills each index beyond what it keeps in memory. So a key's reco
 the index's file, and partly only in the log. Incarnations are left out: a restore changes them.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client import ABSENT, Admin, Keys, NewTopic

@@ -4,8 +4,6 @@ Size limits are part of :mod:`write_state`. Demotions and groups of two protocol
 because they change the in-sync sets, or need running members.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client import (

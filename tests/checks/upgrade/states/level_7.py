@@ -1,7 +1,5 @@
 """The state that 0.7.0 added: the recorded plan of ``ottla server``, with its removed servers."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.client import Admin, ServerPlan

@@ -1,7 +1,5 @@
 """The state that 0.8.0 added."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

@@ -5,8 +5,6 @@ uses it during a rolling upgrade and returns what went wrong. A module is import
 cluster of its level, because older releases lack the client methods that it calls.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from types import ModuleType
 

@@ -8,8 +8,6 @@ and a group of two consumers. From metadata level 2 on, a producer also commits 
 transactions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -6,8 +6,6 @@ Runs with the interpreter of each version, and reads the state that a cluster of
 LEVEL can have. Leaders and in-sync replicas are left out: they change with every restart.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

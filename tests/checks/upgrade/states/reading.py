@@ -1,7 +1,5 @@
 """Reads whole topics into values that JSON can hold; imported by the programs beside this."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Any

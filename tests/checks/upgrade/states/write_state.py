@@ -11,8 +11,6 @@ Prints, as JSON, what :mod:`read_state` cannot see: the last batches of idempote
 the offsets that they were given, so that a later version can be asked whether it knows them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -6,8 +6,6 @@ Prints JSON about the version that the interpreter imports. The second form list
 which needs an environment of its own.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import json

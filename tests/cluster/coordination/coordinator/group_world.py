@@ -1,7 +1,5 @@
 """A broker that coordinates groups, with a small machine in the place of the real one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

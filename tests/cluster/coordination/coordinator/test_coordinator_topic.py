@@ -1,7 +1,5 @@
 """The topic for groups is created once; if that fails, all waiting requests fail at once."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Of each key the last record in the log counts, however the log is read."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.coordination.coordinator.loading import replay_log

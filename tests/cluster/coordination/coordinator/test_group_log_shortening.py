@@ -1,7 +1,5 @@
 """A group log is rewritten when most of it is out of date, and nothing current is lost."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A group belongs to the partition that Kafka says."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 import pytest

@@ -1,7 +1,5 @@
 """What an operator sets for groups reaches the coordinator."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A shard exists while its broker leads its partition, and answers when its log is committed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The whole coordinator, machine and shell: an acknowledged answer holds under every leader."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import weakref

@@ -1,7 +1,5 @@
 """A coordinator knows the states and lags of its groups, within bounds."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

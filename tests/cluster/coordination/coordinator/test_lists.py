@@ -1,7 +1,5 @@
 """A broker's list of groups names its shards, or fails if it knows that groups may be missing."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A coordinator counts the records that were deleted before a group read them, and only those."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 from uuid import UUID

@@ -1,7 +1,5 @@
 """The delivery service on real logs, with a coordinator and a forwarder that the test controls."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Dead letters state their cause, and are never dropped."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import split_batches

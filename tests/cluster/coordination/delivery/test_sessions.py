@@ -1,7 +1,5 @@
 """Sessions get committed records in turns, and acknowledgements are confirmed only when stored."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A transaction's coordinator knows whether announced offsets have reached their group."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Readers of committed records see each transaction as a whole or not at all, and never wait."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

@@ -1,7 +1,5 @@
 """Offsets that were committed in a transaction count once it is committed, and not before."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A marker ends a transaction once, however often it is written, and outlives its leader."""
 
-from __future__ import annotations
-
 import asyncio
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """What an operator sets for transactions reaches their coordinator."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A transaction that is decided gets its markers into every partition, whatever fails meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

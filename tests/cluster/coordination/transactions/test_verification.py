@@ -1,7 +1,5 @@
 """A partition takes records of a transaction only while it takes part in that."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """A broker that coordinates transactions, on a simulated disk, and leaders that take markers."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A broker that coordinates groups, which commit offsets in transactions."""
 
-from __future__ import annotations
-
 from ottla.cluster.api.transactions import Outcome, TransactionMarker
 from ottla.cluster.coordination.transactions.transaction_markers import (
     BrokerTransactionMarkersService,

@@ -1,7 +1,5 @@
 """Hosted partitions, written to in transactions whose coordinator the test plays."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 

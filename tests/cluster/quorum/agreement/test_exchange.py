@@ -1,7 +1,5 @@
 """Through their heartbeats, brokers get the cluster's time and settings, whoever is controller."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

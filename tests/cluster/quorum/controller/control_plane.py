@@ -1,7 +1,5 @@
 """The controller of a cluster, its driver and the metadata cache, on a quorum in memory."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress

@@ -4,8 +4,6 @@ The test elects, and says who is reached. What goes between two brokers are the 
 served by the real servicer; the log is a list that every broker applies, or is slow to.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

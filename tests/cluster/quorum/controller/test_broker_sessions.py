@@ -1,7 +1,5 @@
 """A broker that dies or hangs is fenced, and one that comes back serves again by itself."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A request reaches the present controller, is done at most as often as is right, and ends."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

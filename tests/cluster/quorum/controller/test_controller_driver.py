@@ -1,7 +1,5 @@
 """The controller acts only while it certainly is the controller, one request after another."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

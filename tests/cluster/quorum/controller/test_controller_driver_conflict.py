@@ -1,7 +1,5 @@
 """An entry that is not awaited any more makes no later decision wrong, and stops no broker."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.quorum.controller.driver import CONTROLLER_DECISIONS_MAX

@@ -1,7 +1,5 @@
 """A controller takes over as a whole and reports it; what it leaves undone gets its own error."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, cast
 

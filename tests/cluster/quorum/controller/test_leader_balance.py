@@ -1,7 +1,5 @@
 """Preferred leaders lead again soon after their brokers are back, and at the interval."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.cluster.quorum.controller.leader_balance import SETTLING_INTERVAL_MS, SETTLING_MAX_MS

@@ -1,7 +1,5 @@
 """A broker without contact to the controller for its session does not answer for groups."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

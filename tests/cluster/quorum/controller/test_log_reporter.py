@@ -1,7 +1,5 @@
 """A broker reports to the controller what its logs hold, where that decides who leads."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A stopping broker transfers leadership first, and stops in time when no other can lead."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.cluster.api.metadata_cache import MetadataCache

@@ -1,7 +1,5 @@
 """A broker's position in the metadata log is that of its last heartbeat, without a false lag."""
 
-from __future__ import annotations
-
 from ottla.cluster.quorum.controller.metadata_positions import NEVER_MS, MetadataPositions
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.image import ClusterImage

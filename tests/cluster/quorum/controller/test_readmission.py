@@ -1,7 +1,5 @@
 """The controller readmits voters whose directories are copies, and no others."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ottla.cluster.quorum.controller.readmission import Readmission

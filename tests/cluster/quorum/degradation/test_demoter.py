@@ -1,7 +1,5 @@
 """The controller carries out the judge's decisions, and resigns if it is the degraded one."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A broker reports the delays of its disk and links, and probes only while they would matter."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from pathlib import Path

@@ -4,8 +4,6 @@ A *listening* node records its calls. A *voting* one is a Raft engine with its t
 files. Both are made by a :class:`Quorum`, which knows their addresses.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A broker knows whether it reaches a majority of the voters, and when it does no more."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 

@@ -1,7 +1,5 @@
 """The calling node keeps calling, checks which node answers, and logs what has changed."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """With mutual TLS, a node of the quorum is the broker that its certificate names, or refused."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

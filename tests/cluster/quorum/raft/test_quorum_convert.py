@@ -1,7 +1,5 @@
 """Messages between nodes of the quorum arrive as they were sent; invalid ones are refused."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.message import DecodeError
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Two nodes that do not agree on who they are, or who votes, find that out by what they say."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.quorum.raft.handshake import (

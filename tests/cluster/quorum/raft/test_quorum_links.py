@@ -1,7 +1,5 @@
 """Nodes of one quorum link with each other, and others get the reason why not."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator
 

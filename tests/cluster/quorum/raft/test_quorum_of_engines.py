@@ -1,7 +1,5 @@
 """Three engines on real links elect, commit, and go on without the one that led."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

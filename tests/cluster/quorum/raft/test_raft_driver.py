@@ -1,7 +1,5 @@
 """The event loop gets everything that the engine did, in its order."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator

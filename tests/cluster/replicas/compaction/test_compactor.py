@@ -1,7 +1,5 @@
 """A broker compacts what it hosts when it is due, and disturbs no client that uses it meanwhile."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """The process that compacts does its jobs on real files, and leaves nothing behind when it dies."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

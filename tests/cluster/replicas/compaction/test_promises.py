@@ -1,7 +1,5 @@
 """Compaction keeps its maximum lag, works with every setting, and reports what it did."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Only a leader deletes by age or size, and only by a time and settings that are confirmed."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import RecordBatch, with_header

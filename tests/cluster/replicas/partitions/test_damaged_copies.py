@@ -1,7 +1,5 @@
 """A damaged replica is given up where others are in sync, and copied again from them."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

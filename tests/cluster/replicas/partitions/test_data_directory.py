@@ -1,7 +1,5 @@
 """A directory refuses records before its disk is full, and takes them again when there is room."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Who deletes records is answered when no crash, and no other leader, can bring them back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A disk's growth is an average over a day, and unknown at first."""
 
-from __future__ import annotations
-
 from ottla.cluster.replicas.partitions.disk_growth import DiskGrowth
 
 HOUR_MS = 3_600_000

@@ -1,7 +1,5 @@
 """Old segments go, recovery points are written down, silent producers are forgotten: when due."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 

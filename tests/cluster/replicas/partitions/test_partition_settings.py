@@ -1,7 +1,5 @@
 """What a topic sets is what its partitions work with."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings

@@ -1,7 +1,5 @@
 """Space is freed within a segment when it is short or was asked for, and not in a steady state."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory

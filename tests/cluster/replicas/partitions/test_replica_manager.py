@@ -1,7 +1,5 @@
 """What the metadata log says of this broker's partitions is carried out, and only then shown."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import AsyncIterator

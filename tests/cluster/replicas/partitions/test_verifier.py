@@ -1,7 +1,5 @@
 """What a disk has changed in a closed segment is found, though no client reads there."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from concurrent.futures import Executor, Future

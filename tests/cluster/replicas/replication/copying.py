@@ -4,8 +4,6 @@ The test plays the metadata log for both. Between the follower's link and the le
 is no network but a pair of queues, which the test can cut.
 """
 
-from __future__ import annotations
-
 import asyncio
 from uuid import UUID
 

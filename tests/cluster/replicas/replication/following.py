@@ -1,7 +1,5 @@
 """A leader with its follower streams, and followers that the test moves by hand."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import NamedTuple, cast

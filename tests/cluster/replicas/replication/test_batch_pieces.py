@@ -1,7 +1,5 @@
 """What is sent in pieces arrives as it was."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.replicas.partitions.follower import ReceivedPieces

@@ -1,7 +1,5 @@
 """Who catches up is sent no more in a second than it wants, and others do not wait for it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """No more is held in memory for a slow follower than two partitions have to send."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

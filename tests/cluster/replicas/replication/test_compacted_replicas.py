@@ -1,7 +1,5 @@
 """A replica that was away while its leader compacted ends with the same table and transactions."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.model.ids import NO_BROKER, Offset

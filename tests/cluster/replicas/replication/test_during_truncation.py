@@ -1,7 +1,5 @@
 """Retention, rolling and compaction leave a log alone while it is being truncated."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """What is appended goes to every follower at once, in order, and as far as it lets us."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 

@@ -1,7 +1,5 @@
 """A follower is let in if it is who it says, and a copy begins where both logs agree."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.record.batch import split_batches

@@ -1,7 +1,5 @@
 """A retry that reaches the next leader is acknowledged once what it repeats is committed there."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

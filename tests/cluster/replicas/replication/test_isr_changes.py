@@ -1,7 +1,5 @@
 """A leader learns that its proposal was refused only when no copy of it can be applied any more."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import cast

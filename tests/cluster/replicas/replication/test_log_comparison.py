@@ -1,7 +1,5 @@
 """A follower truncates what its leader does not have, and never more than that."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.replicas.replication.divergence import divergence

@@ -1,7 +1,5 @@
 """What a leader appends is on its follower's disk, and is the same under every leader."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import random

@@ -1,7 +1,5 @@
 """A waiting writer is woken exactly once: by its commit, by a failure, or at its deadline."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

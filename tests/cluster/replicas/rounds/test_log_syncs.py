@@ -1,7 +1,5 @@
 """A round of syncs covers every append before it, and its results arrive together."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Batches go to topics that the caller may write to, by the rules of this very moment."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -2,8 +2,6 @@
 and together with those who share it.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

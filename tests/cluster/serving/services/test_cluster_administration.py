@@ -1,7 +1,5 @@
 """Each change is one request to the controller; the quorum is described as this node sees it."""
 
-from __future__ import annotations
-
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from typing import Any, overload

@@ -1,7 +1,5 @@
 """Metadata names what there is, creates what may be created, and lets no topic spoil another."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """Settings are described with their sources, and changed, as ``configs.proto`` says."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 
 import pytest

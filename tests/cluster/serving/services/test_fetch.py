@@ -1,7 +1,5 @@
 """A fetch returns what is committed, and waits for as much as was asked for, in its time."""
 
-from __future__ import annotations
-
 import asyncio
 from uuid import UUID
 

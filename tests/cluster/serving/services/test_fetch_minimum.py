@@ -1,7 +1,5 @@
 """A response waits for its minimum exactly while it holds every readable record, and has room."""
 
-from __future__ import annotations
-
 import asyncio
 from random import Random
 

@@ -1,7 +1,5 @@
 """A stream sends what is committed as soon as it is, in order, within the credit that it has."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A reader is sent to a replica in its rack, which serves what it knows to be committed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

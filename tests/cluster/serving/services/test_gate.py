@@ -1,7 +1,5 @@
 """Requests pass while the broker serves, and those that are open get its end."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A watcher of metadata gets every change that concerns it, soon, once and not too often."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from uuid import UUID

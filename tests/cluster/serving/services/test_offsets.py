@@ -1,7 +1,5 @@
 """Positions are found among what is committed and not deleted; what is committed can be deleted."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 

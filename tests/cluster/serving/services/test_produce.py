@@ -1,7 +1,5 @@
 """What is produced is appended in order, acknowledged as asked, and refused with the reason."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

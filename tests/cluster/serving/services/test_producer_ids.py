@@ -1,7 +1,5 @@
 """No producer id is given away twice, and an epoch only ever rises."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

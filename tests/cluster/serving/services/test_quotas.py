@@ -1,7 +1,5 @@
 """The quotas of the nearest entity count for a client, key by key, and say who shares the rate."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

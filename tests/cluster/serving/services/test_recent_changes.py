@@ -1,7 +1,5 @@
 """What changed in the cluster is told in an operator's words, many partitions as one change."""
 
-from __future__ import annotations
-
 from uuid import UUID
 
 from ottla.cluster.api.metadata_cache import MetadataCache

@@ -1,7 +1,5 @@
 """Over a client's quota of new and deleted partitions nothing is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Topics are created, deleted, grown and described as ``topics.proto`` says."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A member's leave reaches its coordinator, also if it was sent to another broker."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.cluster.serving.subscribe.calls import Done

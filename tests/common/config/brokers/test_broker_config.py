@@ -1,7 +1,5 @@
 """A broker's configuration becomes typed values, or every sentence about what is wrong with it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """docs/configuration.md lists every setting there is, as the code has it."""
 
-from __future__ import annotations
-
 from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
 from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 from tests.support.repository import ROOT

@@ -1,7 +1,5 @@
 """gRPC is served at one address, or at several with names, as Kafka's protocol is."""
 
-from __future__ import annotations
-
 import pytest
 
 from ottla.common.config.addresses import Address

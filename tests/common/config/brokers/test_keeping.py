@@ -1,7 +1,5 @@
 """Of a broker's own value and that of most machines, the one that keeps more applies."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

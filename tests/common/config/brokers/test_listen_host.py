@@ -1,7 +1,5 @@
 """One setting opens all ports of a broker, and none of them past its certificate."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.common.config.brokers.test_listeners import TLS, configured, problem

@@ -1,7 +1,5 @@
 """Listeners of Kafka's protocol are read as Kafka writes them, or refused in a sentence."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A flag outranks the environment, which outranks the file; each value knows where it came from."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

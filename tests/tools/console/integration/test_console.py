@@ -1,7 +1,5 @@
 """The console shows and changes a real cluster, as the user who looks at it."""
 
-from __future__ import annotations
-
 import base64
 import html
 import re

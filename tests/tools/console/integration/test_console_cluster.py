@@ -1,7 +1,5 @@
 """The console shows and changes users, rules, quotas, transactions, connectors and brokers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

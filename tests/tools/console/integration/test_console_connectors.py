@@ -1,7 +1,5 @@
 """The connectors' pages show and change the connectors of a real worker of Kafka Connect."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The pages of groups and queues stay true, and their forms act once, while brokers fail."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

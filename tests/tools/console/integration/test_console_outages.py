@@ -1,7 +1,5 @@
 """On three brokers, the operators' and topics' pages show no value that is not in force."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

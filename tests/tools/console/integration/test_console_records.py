@@ -1,7 +1,5 @@
 """The console finds records, says what became of their transactions, and sends them again."""
 
-from __future__ import annotations
-
 import html
 import json
 import os

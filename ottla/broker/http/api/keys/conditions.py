@@ -5,8 +5,6 @@ key, whereas ``If-Match: *`` or a list accepts several. Those are evaluated here
 current state, and the append then requires that state. After a conflict, this is repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from typing import Final

@@ -4,8 +4,6 @@ A value is served as JSON, plain text or bytes, whatever type its writer specifi
 value becomes a page or a script on this port, which also serves the console.
 """
 
-from __future__ import annotations
-
 import base64
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

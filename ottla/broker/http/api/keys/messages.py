@@ -1,7 +1,5 @@
 """The queries and bodies of the routes for keys, as in :mod:`ottla.broker.http.api.messages`."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType

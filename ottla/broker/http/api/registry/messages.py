@@ -4,8 +4,6 @@ Every field and parameter of Confluent's API works or is rejected. Some ask for 
 empty here, such as aliases. Names that the API does not have are ignored, as they are there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 from typing import Any, Final, Literal

@@ -1,7 +1,5 @@
 """The routes of the schema registry. Each handler returns the value of its response."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final

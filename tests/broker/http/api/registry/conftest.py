@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest_asyncio
 
 from tests.broker.http.api.registry.served import served

@@ -1,7 +1,5 @@
 """A whole broker in this process, as a client of its schema registry sees it."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import urllib.error
