@@ -34,6 +34,7 @@ from ottla.common.metrics.registry import OK
 from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.common.runtime.scheduler import work_for
 from ottla.common.security.passwords import logged_reason
+from ottla.common.security.plaintext import plaintext_rejection
 from ottla.model.errors import AuthenticationError, AuthenticationUnavailableError, OttlaError
 
 if TYPE_CHECKING:
@@ -56,8 +57,7 @@ def check_transport(
         )
     needs_privacy = config.restricts_clients and (has_login or http_needs_login(config, listen))
     if needs_privacy and not client.is_private and not _takes_plaintext_passwords(config):
-        needs = "" if tls.enabled else ", for which the broker needs ssl.certificate.location"
-        raise HttpRequestError(403, f"a login would be sent in plaintext; use https{needs}")
+        raise HttpRequestError(403, plaintext_rejection(has_tls=tls.enabled))
 
 
 def _takes_plaintext_passwords(config: BrokerConfig) -> bool:

@@ -21,8 +21,6 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from msgspec import UNSET
-
 from ottla.cli.client_loop import run_client
 from ottla.cli.deployment import backup_service, checks
 from ottla.cli.deployment.admission import (
@@ -246,7 +244,7 @@ class _Installer:
     def _install_backups(self, *, has_cluster: bool) -> None:
         """Make the backup service match the plan; last, so that no broker waits for a bucket."""
         installation, machine = self._installation, self._machine
-        if (secrets := self._join.backup_secrets) is not UNSET:
+        if (secrets := self._join.backup_secrets) is not None:
             keeps = self._keeps_credential(BACKUP_USER)
             backup_service.configure(installation, secrets, machine, keeps_credential=keeps)
             backup_service.start(installation, machine, waits=has_cluster)

@@ -12,7 +12,7 @@ import re
 from typing import Annotated, Final, Literal
 
 import msgspec
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import Meta, Struct
 
 from ottla.cli.deployment.backup_plan import BACKUP_USER, Backups, BackupSecrets
 from ottla.cli.failure import CommandError
@@ -78,7 +78,7 @@ class Ancestry(Struct, frozen=True, kw_only=True):
     """When the plan was last recovered from a server; 0 if it never was."""
 
 
-class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The part of a plan that is not secret. Every server keeps it."""
 
     name: Annotated[str, Meta(pattern=PLAN_NAME)]
@@ -93,8 +93,7 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omi
     authorities: str
     """The trusted CAs as PEM; two or more while the CA is being replaced."""
     fitting_brokers_max: Annotated[int, Meta(ge=1)] = BROKERS_PER_SERVER_MAX
-    """The most brokers on a server without a number of its own. Plans of 0.6.0 have the default,
-    which is not written, so that servers of that version can still read them."""
+    """The most brokers on a server without a number of its own. Plans of 0.6.0 have no limit."""
     backups: Backups | None = None
 
     def __post_init__(self) -> None:
@@ -124,10 +123,10 @@ class Cluster(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omi
         raise ValueError(f"{name[:100]!r} is not one of the servers")
 
 
-class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
     """What one server is told."""
 
-    version: Literal[1] = 1
+    version: Literal[1]
     cluster: Cluster
     server_name: str
     written_ms: _Time
@@ -137,18 +136,16 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Certificate and key as one PEM text, by the name in the certificate."""
     keeps_credentials: bool = False
     """Others may not trust the issuer yet, so a server keeps those that are still valid."""
-    backup_secrets: BackupSecrets | UnsetType = UNSET
-    """The secrets for backups. A plan without backups omits the field, so that servers of 0.6.0 can
-    read the file."""
+    backup_secrets: BackupSecrets | None = None
 
     def __post_init__(self) -> None:
         if list(self.credentials) != credential_names(self.server, BROKERS_PER_SERVER_MAX):
             raise ValueError("its certificates are not those of its server")
         authorities = self.cluster.authorities.encode()
-        if (self.backup_secrets is UNSET) != (self.cluster.backups is None):
+        if (self.backup_secrets is None) != (self.cluster.backups is None):
             raise ValueError("it has only a part of what backups need")
         credentials = dict(self.credentials)
-        if self.backup_secrets is not UNSET:
+        if self.backup_secrets is not None:
             credentials[BACKUP_USER] = self.backup_secrets.credential
         for name, text in credentials.items():
             if checked_credential(text.encode(), name, authorities).decode() != text:
@@ -164,10 +161,8 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def ancestry(self) -> Ancestry:
-        """The plan's earlier revisions.
-
-        They are a note in the installer's certificate, because 0.6.0 rejects unknown fields.
-        """
+        """The plan's earlier revisions, which are stored as a note in the installer's
+        certificate."""
         note = note_in(self.credentials[INSTALLER].encode())
         remedy = "repeat the plan on the workstation, and use the new file"
         return decode(note.encode() or b"{}", Ancestry, what="the join file", remedy=remedy)

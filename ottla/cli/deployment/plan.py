@@ -21,7 +21,7 @@ from datetime import UTC, datetime
 from typing import Final, Literal
 
 import msgspec
-from msgspec import UNSET, Struct
+from msgspec import Struct
 
 from ottla.cli.certs.create import AUTHORITY_DAYS_MIN
 from ottla.cli.deployment.backup_plan import BACKUP_USER, BackupSecrets
@@ -207,13 +207,14 @@ def join_file(plan: Plan, server: Server, *, days: int, now_ms: int) -> JoinFile
         variables=plan.backup_variables,
     )
     return JoinFile(
+        version=1,
         cluster=plan.cluster,
         server_name=server.name,
         written_ms=now_ms,
         password=plan.password,
         credentials={name: each.combined.decode() for name, each in credentials.items()},
         keeps_credentials=plan.ca_round == TRUSTING,
-        backup_secrets=UNSET if plan.cluster.backups is None else backup_secrets,
+        backup_secrets=None if plan.cluster.backups is None else backup_secrets,
     )
 
 

@@ -10,6 +10,7 @@ from ottla.broker.http.port.asgi import PAGE_FAILED
 from ottla.common.config.addresses import Address
 from ottla.common.config.brokers.entrances import console_needs_login
 from ottla.common.runtime.logging import emit
+from ottla.common.security.plaintext import plaintext_rejection
 from ottla.model.extras import how_to_install
 
 if TYPE_CHECKING:
@@ -191,8 +192,8 @@ def why_closed(
     is_exposed = not listeners.http.is_loopback
     instead = "Or set http.listen to 127.0.0.1, and open the console there or through SSH."
     if is_exposed and _has_users(config) and not is_encrypted:
-        needs = "" if config.tls.enabled else ", for which the broker needs a certificate"
-        return f"Passwords would be sent in plaintext. Use https{needs}. {instead}"
+        reason = plaintext_rejection(has_tls=config.tls.enabled)
+        return f"The console needs a login, but {reason}. {instead}"
     if (
         _needs_certificate(config)
         and not has_certificate

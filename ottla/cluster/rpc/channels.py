@@ -4,15 +4,16 @@ A channel connects at first use and after it breaks; meanwhile its calls fail at
 is quick, because brokers are few, and partitions may be leaderless while one is unreachable.
 
 gRPC resolves a name only while it is disconnected. Restarted containers may swap addresses, and a
-channel would then stay connected to the wrong broker. So a caller that starts a long stream
-resolves the name with :meth:`BrokerChannels.current`, which opens a new channel if the address has
+channel would then stay connected to the wrong broker. So each stream begins with
+:meth:`BrokerChannels.current`, which resolves the name and opens a new channel if the address has
 changed. It also does so after a certificate renewal, because a channel keeps its original
-certificate.
+certificate. Unary calls use :meth:`BrokerChannels.call`, which does the same once per second.
 """
 
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final, cast
 
@@ -24,6 +25,7 @@ from ottla.common.runtime.dropping import Ends, drop_where
 from ottla.common.security.broker_secret import PROOF_HEADER
 from ottla.common.security.hosts import spelled_for_grpc
 from ottla.model.cluster_identity import CLUSTER_ID_HEADER
+from ottla.model.errors import BrokerNotAvailableError
 from ottla.model.limits import REQUEST_BYTES_MAX
 
 RECONNECT_BACKOFF_MIN_MS: Final = 50
@@ -44,6 +46,9 @@ CONNECT_TIMEOUT_MS: Final = 1_000
 
 READY_TIMEOUT_MS: Final = 3 * CONNECT_TIMEOUT_MS
 """Time for more than one attempt to connect."""
+
+RESOLVE_INTERVAL_MS: Final = 1_000
+"""How often unary calls resolve a name. Doing so for each would slow every acknowledgement."""
 
 LEFT_CHANNELS_MAX: Final = 16
 """The most channels that are kept although their names now stand for another machine, or they were
@@ -77,6 +82,15 @@ _OPTIONS: Final = [
 
 type LookUp = Callable[[Address], Awaitable[frozenset[str]]]
 """Returns the addresses of a name, as numbers; :exc:`OSError`: there is no such name now."""
+
+
+type MethodOf[Response] = Callable[[grpc.aio.Channel], Callable[..., Awaitable[Response]]]
+"""Returns one method of a service's stub."""
+
+
+def unavailable(peer: Address | str, error: grpc.aio.AioRpcError) -> BrokerNotAvailableError:
+    """Return the error for any call or stream to another broker that gRPC has failed."""
+    return BrokerNotAvailableError(f"{peer}: {error.code().name}: {error.details()}")
 
 
 async def _of_system(address: Address) -> frozenset[str]:
@@ -138,6 +152,7 @@ class BrokerChannels:
         self._made_with: dict[Address, grpc.ChannelCredentials] = {}
         self._machines: dict[Address, frozenset[str]] = {}
         """What each name stood for when it was last looked up."""
+        self._resolve_after_s: dict[Address, float] = {}
         self._left: list[grpc.aio.Channel] = []
         self.cluster_id: Callable[[], str] = str
         """Returns the cluster that calls are meant for; empty while that is not known."""
@@ -189,21 +204,38 @@ class BrokerChannels:
                 await channel.close(None)
         return newest
 
-    async def ask[Response](
-        self,
-        address: Address,
-        method_of: Callable[[grpc.aio.Channel], Callable[..., Awaitable[Response]]],
-        request: object,
-        *,
-        timeout_ms: int,
-    ) -> Response | None:
-        """Make one unary call; return ``None`` if it fails or has no response in time."""
+    async def call[Response](
+        self, address: Address, method_of: MethodOf[Response], request: object, *, timeout_ms: int
+    ) -> Response:
+        """Make one unary call; raises :exc:`BrokerNotAvailableError` if it fails or is late.
+
+        The call is not repeated, because only the caller knows whether that is safe.
+        """
         timeout_s = timeout_ms / 1000
         try:
             async with asyncio.timeout(timeout_s):  # includes resolving the name
-                return await method_of(await self.current(address))(request, timeout=timeout_s)
-        except grpc.aio.AioRpcError, TimeoutError:
-            return None
+                return await method_of(await self._recent(address))(request, timeout=timeout_s)
+        except grpc.aio.AioRpcError as error:
+            raise unavailable(address, error) from error
+        except TimeoutError:
+            reason = f"{address} did not respond within {timeout_ms} ms"
+            raise BrokerNotAvailableError(reason) from None
+
+    async def ask[Response](
+        self, address: Address, method_of: MethodOf[Response], request: object, *, timeout_ms: int
+    ) -> Response | None:
+        """Like :meth:`call`, but return ``None`` instead of raising."""
+        with suppress(BrokerNotAvailableError):
+            return await self.call(address, method_of, request, timeout_ms=timeout_ms)
+        return None
+
+    async def _recent(self, address: Address) -> grpc.aio.Channel:
+        """Return a channel whose name was resolved within :data:`RESOLVE_INTERVAL_MS`."""
+        now_s = asyncio.get_running_loop().time()
+        if now_s < self._resolve_after_s.get(address, 0):
+            return self.to(address)
+        self._resolve_after_s[address] = now_s + RESOLVE_INTERVAL_MS / 1000
+        return await self.current(address)
 
     async def ready(self, address: Address) -> grpc.aio.Channel:
         """Return a connected channel, however long that takes; certificates may change by then."""

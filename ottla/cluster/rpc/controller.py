@@ -11,7 +11,7 @@ from typing import Final
 import grpc
 
 from ottla.cluster.quorum.controller.broker_sessions import Heartbeat, SessionAnswer
-from ottla.cluster.rpc.channels import BrokerChannels, why_unconnected
+from ottla.cluster.rpc.channels import BrokerChannels, unavailable, why_unconnected
 from ottla.common.config.addresses import Address
 from ottla.common.grpc.mapping import message_of, value_of
 from ottla.model.errors import (
@@ -56,10 +56,10 @@ class GrpcRemoteControllers:
         try:
             return await self._stub(address).Submit(message, timeout=timeout_ms / 1000)
         except grpc.aio.AioRpcError as error:
-            reason = _reason(address, error)
+            failure = unavailable(address, error)
             if error.code() in _NEVER_SERVED:
-                raise BrokerNotAvailableError(reason) from error
-            raise RequestTimedOutError(f"{reason}; the change may still take effect") from error
+                raise failure from error
+            raise RequestTimedOutError(f"{failure}; the change may still take effect") from error
 
     async def open_session(self, address: Address) -> GrpcSession:
         """Open a session with the controller at ``address``; nothing is sent yet.
@@ -94,8 +94,8 @@ class GrpcSession:
             await self._call.write(message_of(controller_pb2.SessionHeartbeat, heartbeat))
             answer = await self._call.read()
         except grpc.aio.AioRpcError as error:
-            raise BrokerNotAvailableError(_reason(self._address, error)) from error
-        except asyncio.InvalidStateError:  # it ended between the lines
+            raise unavailable(self._address, error) from error
+        except asyncio.InvalidStateError:  # it has ended since the check above
             raise await self._why_ended() from None
         if not isinstance(answer, controller_pb2.SessionAnswer):
             raise await self._why_ended()
@@ -120,7 +120,3 @@ class GrpcSession:
     def close(self) -> None:
         """End it, if it has not ended."""
         self._call.cancel()
-
-
-def _reason(address: Address, error: grpc.aio.AioRpcError) -> str:
-    return f"{address}: {error.code().name}: {error.details()}"

@@ -1,22 +1,17 @@
 """``ottla.v1.Disks``, both ends: the controller measures the disks and replicas of brokers."""
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.common.config.addresses import Address
-from ottla.common.grpc.errors import abort
-from ottla.common.security.identity import check_broker
 from ottla.controller.disk_usage import DiskUsage, ReplicaSize
-from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.v1 import disks_pb2 as pb
 from ottla.v1 import disks_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 MEASURE_TIMEOUT_MS: Final = 3_000
 """A broker with the most replicas responds in a tenth of this. One that hangs is fenced by then."""
@@ -64,13 +59,8 @@ class DisksServicer(pb_grpc.DisksServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_DisksServicer_to_server(self, server)
 
-    async def MeasureDisk(
-        self, request: pb.MeasureDiskRequest, context: Context
-    ) -> pb.MeasureDiskResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def MeasureDisk(self, request: pb.MeasureDiskRequest) -> pb.MeasureDiskResponse:
         disk = self._measure(
             [TopicPartition(each.topic, each.partition) for each in request.partitions] or None
         )

@@ -1,26 +1,22 @@
 """``ottla.v1.ErasurePeers``, both ends: how far an erasure reaches, and what still holds it."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 
 from ottla.cluster.api.erasures import LogEnds, PartitionId
 from ottla.cluster.api.holdings import Holdings
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.common.config.addresses import Address
-from ottla.common.grpc.errors import abort
 from ottla.common.grpc.mapping import message_of, value_of
 from ottla.common.runtime.scheduler import paced
-from ottla.common.security.identity import check_broker
 from ottla.model.erasures import Holding, PartitionReach
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import BrokerId
 from ottla.v1 import erasure_peers_pb2 as pb
 from ottla.v1 import erasure_peers_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 LOG_ENDS_TIMEOUT_MS: Final = 3_000
 """A leader that hangs for longer is about to be replaced."""
@@ -93,16 +89,12 @@ class ErasurePeersServicer(pb_grpc.ErasurePeersServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_ErasurePeersServicer_to_server(self, server)
 
-    async def GetLogEnds(
-        self, request: pb.GetLogEndsRequest, context: Context
-    ) -> pb.GetLogEndsResponse:
+    @for_brokers
+    async def GetLogEnds(self, request: pb.GetLogEndsRequest) -> pb.GetLogEndsResponse:
         try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
             partitions = [value_of(PartitionId, each) async for each in paced(request.partitions)]
         except ValueError:
-            await abort(context, InvalidRequestError("specify each topic by its 16-byte id"))
-        except OttlaError as error:
-            await abort(context, error)
+            raise InvalidRequestError("specify each topic by its 16-byte id") from None
         response = pb.GetLogEndsResponse()
         ends = await self._led_here(request.erasure_id, partitions)
         async for (topic_id, partition), end in paced(ends.items()):
@@ -114,13 +106,8 @@ class ErasurePeersServicer(pb_grpc.ErasurePeersServicer):
             )
         return response
 
-    async def ListHoldings(
-        self, request: pb.ListHoldingsRequest, context: Context
-    ) -> pb.ListHoldingsResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-            found = await self._holdings.of(request.erasure_ids)
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def ListHoldings(self, request: pb.ListHoldingsRequest) -> pb.ListHoldingsResponse:
+        found = await self._holdings.of(request.erasure_ids)
         holdings = [message_of(pb.ListHoldingsResponse.Holding, it) async for it in paced(found)]
         return pb.ListHoldingsResponse(broker_id=self._broker_id, holdings=holdings)

@@ -1,25 +1,21 @@
 """``ottla.v1.Lags``, both ends: a coordinator requests lags in partitions that it does not host."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 from uuid import UUID
 
 import grpc
 
 from ottla.cluster.replicas.partitions.lag_meter import Lag, LagMeter, Position
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.common.config.addresses import Address
-from ottla.common.grpc.errors import abort
 from ottla.common.runtime.scheduler import paced
-from ottla.common.security.identity import check_broker
-from ottla.model.errors import InvalidRequestError, OttlaError
+from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import BrokerId, LeaderEpoch, TopicId
 from ottla.model.limits import GROUP_LAG_SERIES_MAX
 from ottla.v1 import lags_pb2 as pb
 from ottla.v1 import lags_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 LAG_ANSWER_TIMEOUT_MS: Final = 2_000
 """How long a scrape waits for lags from other brokers. Prometheus gives a scrape ten seconds."""
@@ -64,14 +60,9 @@ class LagsServicer(pb_grpc.LagsServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_LagsServicer_to_server(self, server)
 
-    async def MeasureLags(
-        self, request: pb.MeasureLagsRequest, context: Context
-    ) -> pb.MeasureLagsResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-            positions = await _positions(request)
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def MeasureLags(self, request: pb.MeasureLagsRequest) -> pb.MeasureLagsResponse:
+        positions = await _positions(request)
         lags = await self._meter.measure(positions)
         response = pb.MeasureLagsResponse()
         async for position in paced(positions):

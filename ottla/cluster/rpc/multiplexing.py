@@ -12,10 +12,12 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 import grpc
 
+from ottla.cluster.rpc.channels import unavailable
+from ottla.cluster.rpc.serving import FromBroker
 from ottla.common.grpc.errors import abort
 from ottla.common.runtime.outbox import Outbox
 from ottla.common.security.identity import check_broker
@@ -24,12 +26,6 @@ from ottla.model.ids import BrokerId
 
 if TYPE_CHECKING:
     from ottla.common.grpc.errors import Context
-
-
-class FromBroker(Protocol):
-    """A message of the calling end."""
-
-    broker_id: int
 
 
 class CallingEnd[CallT, ReplyT, MessageT](ABC):
@@ -101,7 +97,7 @@ class CallingEnd[CallT, ReplyT, MessageT](ABC):
                     if replied is not None and not replied.done():
                         replied.set_result(reply)
         except grpc.aio.AioRpcError as error:
-            self.end(BrokerNotAvailableError(f"{error.code().name}: {error.details()}"))
+            self.end(unavailable("another broker", error))
         finally:
             self.end(BrokerNotAvailableError("the stream to another broker has ended; retry"))
 

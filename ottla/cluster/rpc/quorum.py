@@ -12,7 +12,7 @@ from google.protobuf.message import DecodeError
 
 from ottla.cluster.quorum.raft.link import Frame, Frames
 from ottla.cluster.quorum.raft.links import QuorumLinks
-from ottla.cluster.rpc.channels import BrokerChannels, is_refused, why_unconnected
+from ottla.cluster.rpc.channels import BrokerChannels, is_refused, unavailable, why_unconnected
 from ottla.cluster.rpc.quorum_messages import frame_from_message, frame_to_message
 from ottla.common.config.addresses import Address
 from ottla.common.grpc.errors import abort
@@ -39,8 +39,7 @@ async def dial_quorum(channels: BrokerChannels, address: Address) -> Frames:
     if (reason := await why_unconnected(channel)) and not is_refused(reason):
         emit(CONNECTION_FAILED, about=address, address=address, reason=reason)
     stub = quorum_pb2_grpc.QuorumStub(channel)
-    # Waits for the channel, which connects by itself as soon as a server listens: then a peer that
-    # starts is found at once, and not when our pause and the channel's happen to be over.
+    # The call waits until the channel connects, so a starting peer is found without a further pause.
     return _Dialled(stub.Link(request_iterator=None, wait_for_ready=True), address)
 
 
@@ -56,7 +55,7 @@ class _Dialled:
         try:
             message = await self._call.read()
         except grpc.aio.AioRpcError as error:
-            raise self._failed(error) from error
+            raise unavailable(self._address, error) from error
         if message is _END_OF_STREAM:
             return None
         return _decoded(cast("quorum_pb2.QuorumFrame | None", message))
@@ -66,16 +65,13 @@ class _Dialled:
         try:
             await self._call.write(frame_to_message(frame))
         except grpc.aio.AioRpcError as error:
-            raise self._failed(error) from error
+            raise unavailable(self._address, error) from error
         except asyncio.InvalidStateError:
             raise BrokerNotAvailableError(f"the call to {self._address} has ended") from None
 
     def close(self) -> None:
         """See :class:`Frames`."""
         self._call.cancel()
-
-    def _failed(self, error: grpc.aio.AioRpcError) -> BrokerNotAvailableError:
-        return BrokerNotAvailableError(f"{self._address}: {error.details() or error.code().name}")
 
 
 class Served:
@@ -119,9 +115,7 @@ class QuorumServicer(quorum_pb2_grpc.QuorumServicer):
         """Serve incoming calls of ``links``."""
         self._links = links
 
-    # The stubs know streams as generators only; see the log's servicer.
-
-    async def Link(  # type: ignore[override]
+    async def Link(  # type: ignore[override]  # it writes its responses
         self, request_iterator: object, context: LinkContext
     ) -> None:
         """Carry one link until it ends."""

@@ -1,19 +1,18 @@
 """``ottla.v1.ShareStates``, both ends: a leader reads and writes state at a group's coordinator."""
 
-from collections.abc import Awaitable, Callable, Iterable
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable, Iterable
+from typing import Protocol
 from uuid import UUID
 
 import grpc
 
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.common.config.addresses import Address
-from ottla.common.grpc.errors import abort, to_message
-from ottla.common.security.identity import check_broker
+from ottla.common.grpc.errors import to_message
 from ottla.coordinator.requests import GroupRequest
 from ottla.coordinator.share.requests import ReadShareState, WriteShareState
 from ottla.model.errors import (
-    BrokerNotAvailableError,
     InvalidRequestError,
     OttlaError,
     Result,
@@ -30,9 +29,6 @@ from ottla.model.share_state import (
 )
 from ottla.v1 import share_state_pb2 as pb
 from ottla.v1 import share_state_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 
 class LocalGroups(Protocol):
@@ -74,8 +70,11 @@ class RemoteShareState:
             )
             for epoch, start_offset in each.history:
                 added.history.add(leader_epoch=epoch, start_offset=start_offset)
-        response = await self._call(
-            coordinator, lambda stub: stub.ReadShareState(message, timeout=timeout_ms / 1000)
+        response = await self._channels.call(
+            self._address_of(coordinator),
+            lambda it: pb_grpc.ShareStatesStub(it).ReadShareState,
+            message,
+            timeout_ms=timeout_ms,
         )
         if response.HasField("error"):
             raise error_for(response.error.code, response.error.message)
@@ -110,8 +109,11 @@ class RemoteShareState:
                 dead_records=each.dead_records,
                 erasures_applied=each.erasures_applied,
             )
-        response = await self._call(
-            coordinator, lambda stub: stub.WriteShareState(message, timeout=timeout_ms / 1000)
+        response = await self._channels.call(
+            self._address_of(coordinator),
+            lambda it: pb_grpc.ShareStatesStub(it).WriteShareState,
+            message,
+            timeout_ms=timeout_ms,
         )
         if response.HasField("error"):
             raise error_for(response.error.code, response.error.message)
@@ -119,20 +121,6 @@ class RemoteShareState:
             error_for(each.error.code, each.error.message) if each.HasField("error") else None
             for each in response.partitions
         ]
-
-    async def _call[T](
-        self, coordinator: BrokerId, call: Callable[[pb_grpc.ShareStatesAsyncStub], Awaitable[T]]
-    ) -> T:
-        address = self._address_of(coordinator)
-        try:
-            return await call(pb_grpc.ShareStatesStub(self._channels.to(address)))
-        except grpc.aio.AioRpcError as error:
-            # Resolving the name is too slow for every acknowledgement, but due after a failure.
-            await self._channels.current(address)
-            raise BrokerNotAvailableError(
-                f"the group's coordinator at {address} did not respond: {error.code().name}: "
-                f"{error.details()}"
-            ) from error
 
 
 class ShareStateServicer(pb_grpc.ShareStatesServicer):
@@ -145,10 +133,8 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_ShareStatesServicer_to_server(self, server)
 
-    async def ReadShareState(
-        self, request: pb.ReadShareStateRequest, context: Context
-    ) -> pb.ReadShareStateResponse:
-        await _check_caller(context, request.broker_id)
+    @for_brokers
+    async def ReadShareState(self, request: pb.ReadShareStateRequest) -> pb.ReadShareStateResponse:
         try:
             results = await self._groups.submit(
                 ReadShareState(
@@ -176,10 +162,10 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
                 )
         return response
 
+    @for_brokers
     async def WriteShareState(
-        self, request: pb.WriteShareStateRequest, context: Context
+        self, request: pb.WriteShareStateRequest
     ) -> pb.WriteShareStateResponse:
-        await _check_caller(context, request.broker_id)
         try:
             results = await self._groups.submit(
                 WriteShareState(
@@ -192,13 +178,6 @@ class ShareStateServicer(pb_grpc.ShareStatesServicer):
         for result in results:
             response.partitions.add(error=None if result is None else to_message(result))
         return response
-
-
-async def _check_caller(context: Context, broker_id: int) -> None:
-    try:
-        check_broker(context.auth_context(), BrokerId(broker_id))
-    except OttlaError as error:
-        await abort(context, error)
 
 
 def _partition(topic_id: bytes, number: int) -> SharePartitionId:

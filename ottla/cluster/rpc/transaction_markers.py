@@ -9,8 +9,6 @@ import itertools
 from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
-import grpc
-
 from ottla.cluster.api.transactions import (
     Outcome,
     TransactionMarker,
@@ -21,7 +19,6 @@ from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.transaction_messages import marker_message, outcomes, partition_message
 from ottla.common.config.addresses import Address
 from ottla.model.errors import (
-    BrokerNotAvailableError,
     error_for,
 )
 from ottla.model.ids import BrokerId, TopicPartition
@@ -35,8 +32,8 @@ TRANSACTION_VERIFY_TIMEOUT_MS: Final = 5_000
 waits meanwhile.
 """
 
-ANSWER_COMES_MS: Final = 2_000
-"""For the way there and back, beside what the markers may take to be committed."""
+ROUND_TRIP_MS: Final = 2_000
+"""The time for a call and its response, in addition to that for committing the markers."""
 
 AddressOf = Callable[[BrokerId], Address]
 """Where a broker is; raises :exc:`BrokerNotAvailableError`."""
@@ -74,13 +71,12 @@ class RemoteMarkers:
             number=next(self._numbers),
             broker_id=self._broker_id,
         )
-        address = self._address_of(broker_id)
-        stub = pb_grpc.TransactionMarkersStub(await self._channels.current(address))
-        timeout_ms = MARKER_COMMIT_TIMEOUT_MS + ANSWER_COMES_MS
-        try:
-            response = await stub.WriteMarkers(request, timeout=timeout_ms / 1000)
-        except grpc.aio.AioRpcError as error:
-            raise _unavailable(address, error) from error
+        response = await self._channels.call(
+            self._address_of(broker_id),
+            lambda it: pb_grpc.TransactionMarkersStub(it).WriteMarkers,
+            request,
+            timeout_ms=MARKER_COMMIT_TIMEOUT_MS + ROUND_TRIP_MS,
+        )
         return [outcomes(each) for each in response.markers]
 
 
@@ -129,8 +125,6 @@ class BrokerTransactionCoordinators:
             return await here.add_partitions(
                 transactional_id, producer, partitions, verify_only=verify_only
             )
-        address = self._address_of(coordinator)
-        stub = pb_grpc.TransactionMarkersStub(await self._channels.current(address))
         request = pb.AddPartitionsRequest(
             transactional_id=transactional_id,
             producer_id=producer.producer_id,
@@ -139,16 +133,12 @@ class BrokerTransactionCoordinators:
             verify_only=verify_only,
             broker_id=self._broker_id,
         )
-        try:
-            response = await stub.AddPartitions(
-                request, timeout=TRANSACTION_VERIFY_TIMEOUT_MS / 1000
-            )
-        except grpc.aio.AioRpcError as error:
-            raise _unavailable(address, error) from error
+        response = await self._channels.call(
+            self._address_of(coordinator),
+            lambda it: pb_grpc.TransactionMarkersStub(it).AddPartitions,
+            request,
+            timeout_ms=TRANSACTION_VERIFY_TIMEOUT_MS,
+        )
         if response.HasField("error"):
             raise error_for(response.error.code, response.error.message)
         return outcomes(response.partitions)
-
-
-def _unavailable(address: Address, error: grpc.aio.AioRpcError) -> BrokerNotAvailableError:
-    return BrokerNotAvailableError(f"{address}: {error.code().name}: {error.details()}")

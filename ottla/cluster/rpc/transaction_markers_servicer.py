@@ -6,23 +6,17 @@ are numbered, and one that arrives after a later one is rejected. For the other 
 :mod:`ottla.cluster.coordination.transactions.transaction_markers`.
 """
 
-from typing import TYPE_CHECKING
-
 import grpc
 
 from ottla.cluster.api.transactions import TransactionMarkersService, TransactionsService
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.cluster.rpc.transaction_messages import marker, outcomes_message, partition, producer
-from ottla.common.grpc.errors import abort, to_message
+from ottla.common.grpc.errors import to_message
 from ottla.common.runtime.cache import Cache, entry_bytes
-from ottla.common.security.identity import check_broker
 from ottla.model.errors import OttlaError, TransactionCoordinatorFencedError
-from ottla.model.ids import BrokerId
 from ottla.model.limits import SMALL_CACHE_BYTES_MAX
 from ottla.v1 import transaction_markers_pb2 as pb
 from ottla.v1 import transaction_markers_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 
 class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
@@ -40,24 +34,14 @@ class TransactionMarkersServicer(pb_grpc.TransactionMarkersServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_TransactionMarkersServicer_to_server(self, server)
 
-    async def WriteMarkers(
-        self, request: pb.WriteMarkersRequest, context: Context
-    ) -> pb.WriteMarkersResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-            self._check_number(request)
-            results = await self._markers.write_markers(list(map(marker, request.markers)))
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def WriteMarkers(self, request: pb.WriteMarkersRequest) -> pb.WriteMarkersResponse:
+        self._check_number(request)
+        results = await self._markers.write_markers(list(map(marker, request.markers)))
         return pb.WriteMarkersResponse(markers=map(outcomes_message, results))
 
-    async def AddPartitions(
-        self, request: pb.AddPartitionsRequest, context: Context
-    ) -> pb.AddPartitionsResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def AddPartitions(self, request: pb.AddPartitionsRequest) -> pb.AddPartitionsResponse:
         try:
             outcomes = await self._transactions.add_partitions(
                 request.transactional_id,

@@ -1,22 +1,17 @@
 """``ottla.v1.UnreadRecords``, both ends: a leader asks what other groups have not read."""
 
 from collections.abc import Awaitable, Callable, Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 
 from ottla.cluster.coordination.coordinator.unread import Unread
 from ottla.cluster.rpc.channels import BrokerChannels
+from ottla.cluster.rpc.serving import for_brokers
 from ottla.common.config.addresses import Address
-from ottla.common.grpc.errors import abort
-from ottla.common.security.identity import check_broker
-from ottla.model.errors import OttlaError
 from ottla.model.ids import BrokerId, TopicPartition
 from ottla.v1 import unread_records_pb2 as pb
 from ottla.v1 import unread_records_pb2_grpc as pb_grpc
-
-if TYPE_CHECKING:
-    from ottla.common.grpc.errors import Context
 
 UNREAD_TIMEOUT_MS: Final = 3_000
 """The maintenance of the logs waits this long for a coordinator that does not respond."""
@@ -49,13 +44,8 @@ class UnreadRecordsServicer(pb_grpc.UnreadRecordsServicer):
         """Have ``server`` serve it."""
         pb_grpc.add_UnreadRecordsServicer_to_server(self, server)
 
-    async def FindUnread(
-        self, request: pb.FindUnreadRequest, context: Context
-    ) -> pb.FindUnreadResponse:
-        try:
-            check_broker(context.auth_context(), BrokerId(request.broker_id))
-        except OttlaError as error:
-            await abort(context, error)
+    @for_brokers
+    async def FindUnread(self, request: pb.FindUnreadRequest) -> pb.FindUnreadResponse:
         unread = await self._find(request.topics)
         response = pb.FindUnreadResponse(shards=unread.shards)
         for (topic, partition), offset in unread.offsets.items():

@@ -2,7 +2,6 @@
 
 import shlex
 from collections.abc import Mapping
-from ipaddress import ip_address
 from typing import Final
 
 from starlette.responses import Response
@@ -11,6 +10,7 @@ from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import add_rule, check_permission, rule_problems
 from ottla.client.admin.users import plan_removal, protections_ended, remove_user, save_user
+from ottla.common.security.plaintext import is_private
 from ottla.model.acls import (
     CLUSTER_NAME,
     EVERY,
@@ -180,10 +180,5 @@ def _is_private(page: Page) -> bool:
     """Return whether what the browser sends is encrypted, or stays on this machine."""
     if page.request.headers.get("x-forwarded-proto") == "http":
         return False
-    if page.request.scope["scheme"] == "https":
-        return True
-    server = page.request.scope.get("server") or ("", 0)
-    try:
-        return ip_address(server[0]).is_loopback
-    except ValueError:
-        return False
+    host, _ = page.request.scope.get("server") or ("", 0)
+    return is_private(host, is_encrypted=page.request.scope["scheme"] == "https")

@@ -54,7 +54,7 @@ SMALL_ENTRIES = {
         "controller/rings.py:_remembered_rings",
         "broker/grpc/callers.py:host_of",
         "broker/grpc/certified_calls.py:_ends_of",
-        "broker/http/port/client.py:_is_loopback",
+        "common/security/plaintext.py:_is_loopback",
         "common/runtime/preallocation.py:_is_xfs",
     ),
     "Keys are part of the program or its settings, such as classes and versions of requests.": (

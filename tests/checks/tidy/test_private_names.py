@@ -108,7 +108,7 @@ def test_private_names_that_ottla_overrides_or_inherits_are_listed():
             f"{module}: {owner}.{name}"
             for owner in owners
             for name in names
-            if not owner.startswith("ottla") and has_name(owner, name)
+            if not owner.startswith(OURS) and has_name(owner, name)
         }
 
     assert not unlisted

@@ -270,7 +270,6 @@ def test_plan_of_an_earlier_release_gives_a_large_server_all_brokers_that_fit(tm
     server.prepare("--new", join=msgspec.convert(content, JoinFile))
 
     assert server.layout.installed().brokers == 6
-    assert "fitting_brokers_max" not in server.layout.installation.read_text()
 
 
 def test_unit_has_the_limits_of_the_unit_of_one_broker():

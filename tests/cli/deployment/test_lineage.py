@@ -1,6 +1,4 @@
-"""Plans of 0.6.0 keep working, and the ancestry of a plan reaches servers of either version."""
-
-import json
+"""Plans of 0.6.0 keep working, and the ancestry of a plan reaches its servers."""
 
 import pytest
 
@@ -99,7 +97,7 @@ def test_recovered_plan_never_founds():
         check_may_found(cluster, "a", None, running=(), now_ms=NOW_MS)
 
 
-def test_longest_ancestry_reaches_the_server_without_a_field_that_0_6_0_rejects():
+def test_longest_ancestry_reaches_the_server():
     plan = FIRST
     for minute in range(1, ANCESTORS_MAX + 5):
         plan = revised(plan, minute)
@@ -108,4 +106,3 @@ def test_longest_ancestry_reaches_the_server_without_a_field_that_0_6_0_rejects(
 
     assert decode(content, JoinFile, what="", remedy="").ancestry == plan.ancestry
     assert len(plan.ancestry.revisions) == ANCESTORS_MAX
-    assert "ancestry" not in {*json.loads(content), *json.loads(content)["cluster"]}

@@ -2,11 +2,11 @@
 
 import ssl
 from collections.abc import Sequence
-from functools import lru_cache
-from ipaddress import ip_address
 from typing import Any
 
 from msgspec import Struct
+
+from ottla.common.security.plaintext import is_private
 
 
 class Client(Struct, frozen=True, kw_only=True):
@@ -32,9 +32,4 @@ class Client(Struct, frozen=True, kw_only=True):
     @property
     def is_private(self) -> bool:
         """Whether a password is safe on the connection: it is encrypted, or stays here."""
-        return self.is_encrypted or _is_loopback(self.local[0])
-
-
-@lru_cache(maxsize=64)
-def _is_loopback(local_host: str) -> bool:
-    return ip_address(local_host).is_loopback
+        return is_private(self.local[0], is_encrypted=self.is_encrypted)

@@ -50,6 +50,7 @@ from ottla.common.runtime.logging import emit
 from ottla.common.runtime.pending_logins import Close, PendingLogins, task_closer
 from ottla.common.runtime.scheduler import Work, scheduled, turn, work_for
 from ottla.common.security.handshake import accept_tls
+from ottla.common.security.plaintext import plaintext_rejection
 from ottla.model.errors import AuthenticationError, BrokerNotAvailableError, OttlaError
 from ottla.model.limits import KIB
 from ottla.model.load import NOT_LOGGED_IN
@@ -303,9 +304,7 @@ class HttpServer:
     async def _scrape(self, request: Head, client: Client) -> Response:
         if self._metrics_need_login and not client.is_private:
             return _sentence(
-                403,
-                "/metrics needs a login, which would be sent in plaintext; use https, for which "
-                "the broker needs ssl.certificate.location.",
+                403, f"/metrics needs a login, but {plaintext_rejection(has_tls=False)}."
             )
         admit, authorization = self._admit_to_metrics, request.header(b"authorization")
         try:
