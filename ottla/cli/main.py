@@ -55,7 +55,7 @@ _COMMANDS: Final = {
         "ottla.cli.doctor.command:doctor", "Diagnose a cluster and suggest fixes."
     ),
     "certs": LazyCommand(
-        "ottla.cli.certs.commands:certs", "Create and renew certificates for mutual TLS."
+        "ottla.cli.certificates.commands:certs", "Create and renew certificates for mutual TLS."
     ),
     "topic": LazyCommand(
         "ottla.cli.topic.commands:topic",

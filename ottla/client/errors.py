@@ -129,7 +129,7 @@ class DeserializationError(OttlaError):
         *,
         topic_partition: TopicPartition,
         offset: int,
-        record: ConsumerRecord | None = None,
+        record: "ConsumerRecord | None" = None,
     ) -> None:
         super().__init__(message)
         self.record = record

@@ -92,7 +92,7 @@ def _marked(request: pytest.FixtureRequest) -> tuple[int | None, Mapping[str, st
 
 
 @contextmanager
-def _cluster(size: int, settings: Mapping[str, str]) -> Iterator[OttlaCluster]:
+def _cluster(size: int, settings: Mapping[str, str]) -> Iterator["OttlaCluster"]:
     from ottla.testing.sandbox import (  # noqa: PLC0415 -- only who uses it pays for it
         BrokerDidNotStartError,
         OttlaCluster,
@@ -114,7 +114,7 @@ def _cluster(size: int, settings: Mapping[str, str]) -> Iterator[OttlaCluster]:
 @pytest.fixture
 def ottla_broker(
     request: pytest.FixtureRequest, ottla_settings: Mapping[str, str]
-) -> Iterator[OttlaBroker]:
+) -> Iterator["OttlaBroker"]:
     """One broker that no other test has seen."""
     size, settings = _marked(request)
     if size not in {None, 1} and "ottla_cluster" not in request.fixturenames:
@@ -126,7 +126,7 @@ def ottla_broker(
 @pytest.fixture
 def ottla_cluster(
     request: pytest.FixtureRequest, ottla_settings: Mapping[str, str]
-) -> Iterator[OttlaCluster]:
+) -> Iterator["OttlaCluster"]:
     """Three brokers that no other test has seen."""
     size, settings = _marked(request)
     with _cluster(size or 3, {**ottla_settings, **settings}) as cluster:
@@ -137,13 +137,13 @@ def ottla_cluster(
 
 
 @pytest.fixture(scope="session")
-def _ottla_session_broker(ottla_settings: Mapping[str, str]) -> Iterator[OttlaCluster]:
+def _ottla_session_broker(ottla_settings: Mapping[str, str]) -> Iterator["OttlaCluster"]:
     with _cluster(1, ottla_settings) as cluster:
         yield cluster
 
 
 @pytest.fixture(scope="session")
-def _ottla_session_cluster(ottla_settings: Mapping[str, str]) -> Iterator[OttlaCluster]:
+def _ottla_session_cluster(ottla_settings: Mapping[str, str]) -> Iterator["OttlaCluster"]:
     with _cluster(3, ottla_settings) as cluster:
         yield cluster
 
@@ -151,7 +151,7 @@ def _ottla_session_cluster(ottla_settings: Mapping[str, str]) -> Iterator[OttlaC
 @pytest.fixture
 def ottla_shared_broker(
     request: pytest.FixtureRequest, _ottla_session_broker: OttlaCluster
-) -> Iterator[OttlaBroker]:
+) -> Iterator["OttlaBroker"]:
     """One broker for all tests of the run; what a test did to it is healed afterwards."""
     with _healed(request, _ottla_session_broker):
         yield _ottla_session_broker.brokers[0]
@@ -160,14 +160,14 @@ def ottla_shared_broker(
 @pytest.fixture
 def ottla_shared_cluster(
     request: pytest.FixtureRequest, _ottla_session_cluster: OttlaCluster
-) -> Iterator[OttlaCluster]:
+) -> Iterator["OttlaCluster"]:
     """Three brokers for all tests of the run; what a test did to them is healed afterwards."""
     with _healed(request, _ottla_session_cluster):
         yield _ottla_session_cluster
 
 
 @contextmanager
-def _healed(request: pytest.FixtureRequest, cluster: OttlaCluster) -> Iterator[None]:
+def _healed(request: pytest.FixtureRequest, cluster: "OttlaCluster") -> Iterator[None]:
     if any(_marked(request)) and not set(_NEW).intersection(request.fixturenames):
         raise pytest.UsageError(
             "@pytest.mark.ottla is for tests with their own broker or cluster; configure the "
@@ -186,12 +186,12 @@ def ottla_topic(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-def ottla_queue(request: pytest.FixtureRequest) -> OttlaQueue:
+def ottla_queue(request: pytest.FixtureRequest) -> "OttlaQueue":
     """A new queue with three attempts and no back-off, on the test's broker or cluster."""
     return _used(request).queue()
 
 
-def _used(request: pytest.FixtureRequest) -> OttlaCluster | OttlaBroker:
+def _used(request: pytest.FixtureRequest) -> "OttlaCluster" | "OttlaBroker":
     name = next(
         (name for name in (*_NEW, *_SHARED) if name in request.fixturenames), "ottla_shared_broker"
     )

@@ -159,7 +159,9 @@ class OttlaCluster:
         """Create a topic; see :meth:`OttlaBroker.topic`."""
         return self._any_broker().topic(name, partitions=partitions, **configs)
 
-    def queue(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> OttlaQueue:
+    def queue(
+        self, name: str | None = None, *, partitions: int = 1, **configs: str
+    ) -> "OttlaQueue":
         """Create a queue; see :meth:`OttlaBroker.queue`."""
         return new_queue(self.brokers, name, partitions, configs)
 

@@ -92,7 +92,9 @@ class OttlaBroker:
         """
         return self._questions.new_topic(partitions, _dotted(configs), name)
 
-    def queue(self, name: str | None = None, *, partitions: int = 1, **configs: str) -> OttlaQueue:
+    def queue(
+        self, name: str | None = None, *, partitions: int = 1, **configs: str
+    ) -> "OttlaQueue":
         """Create a queue whose jobs get three attempts, without back-off.
 
         ``configs`` are settings of the queue with ``_`` for ``.``:
@@ -234,7 +236,7 @@ class OttlaBroker:
 
 def new_queue(
     brokers: Sequence[OttlaBroker], name: str | None, partitions: int, configs: dict[str, str]
-) -> OttlaQueue:
+) -> "OttlaQueue":
     """See :meth:`OttlaBroker.queue`."""
     from ottla.testing.sandbox_queue import OttlaQueue  # noqa: PLC0415 -- brings gRPC along
 

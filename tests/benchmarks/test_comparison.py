@@ -45,8 +45,7 @@ def test_side_runs_its_own_ottla_and_variables_with_the_loads_of_the_working_tre
     for package in ("ottla", "benchmarks"):
         (tmp_path / "old" / package).mkdir(parents=True)
         (tmp_path / "old" / package / "__init__.py").write_text("__version__ = '0.0.7'")
-    (tmp_path / "old/ottla/config").mkdir()
-    (tmp_path / "old/ottla/config/settings.py").touch()
+    (tmp_path / "old/ottla/__main__.py").touch()
     kind = ottla_of("base", str(tmp_path / "old"), f"SIDE=left {sys.executable}", tmp_path)
     program = "import os, ottla, benchmarks.report; print(ottla.__version__, os.environ['SIDE'])"
 

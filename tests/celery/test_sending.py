@@ -17,6 +17,7 @@ from kombu.exceptions import OperationalError
 from ottla.celery.publisher import close_publishers
 from ottla.client.blocking import Admin
 from tests.celery.test_channel import get_all, send
+from tests.support.outcomes import error_of
 from tests.support.polling import wait_until
 from tests.support.worker_programs import running
 
@@ -287,9 +288,10 @@ def test_revoke_outlasts_a_short_outage(ottla_broker, app):
     restart = threading.Timer(3, ottla_broker.start)
     restart.start()
 
-    app.control.revoke("second")
-
+    error = error_of(app.control.revoke, "second")
     restart.join()
+
+    assert error is None
 
 
 def test_declaration_of_a_temporary_queue_follows_its_retry_policy(ottla_broker, connection):

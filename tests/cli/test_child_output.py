@@ -5,6 +5,7 @@ import json
 import os
 
 from ottla.cli.server.child_output import ChildOutput
+from tests.support.outcomes import error_of
 
 
 def shown(*lines: tuple[str, bytes]) -> bytes:
@@ -37,5 +38,5 @@ def test_reader_that_has_gone_away_is_no_error() -> None:
     with os.fdopen(writer, "wb", buffering=0) as stream:
         output = ChildOutput(stream, ["broker-0"])
 
-        output.show("broker-0", b"hello")
-        output.say("broker-0 has died")
+        assert error_of(output.show, "broker-0", b"hello") is None
+        assert error_of(output.say, "broker-0 has died") is None

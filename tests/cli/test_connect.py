@@ -28,7 +28,7 @@ def test_password_is_in_a_file_of_the_user_alone(worker, tmp_path, monkeypatch, 
 
     assert connect("add", "shop", "--from", ADDRESS) == 0
 
-    file = tmp_path / "ottla/tools/connect/secrets/shop/database.password"
+    file = tmp_path / "ottla/connect/secrets/shop/database.password"
     reference = worker.configs["shop"]["database.password"]
     assert reference == f"${{directory:{file.parent}:database.password}}"
     assert (file.read_text(), file.stat().st_mode & 0o777) == ("geheim", 0o600)
@@ -51,7 +51,7 @@ def test_removed_connector_leaves_neither_slot_nor_offsets_nor_password(worker, 
 
     assert worker.configs == {}
     assert worker.offsets_forgotten == worker.publications_dropped == ["shop"]
-    assert list((tmp_path / "ottla/tools/connect/secrets").iterdir()) == []
+    assert list((tmp_path / "ottla/connect/secrets").iterdir()) == []
 
 
 def test_existing_connector_is_changed_only_with_replace(worker, capsys):
@@ -78,7 +78,7 @@ def test_replace_cannot_change_the_format_of_keys(worker, first, other):
 
 
 def secrets_in(folder):
-    return [file.read_text() for file in folder.glob("ottla/tools/connect/secrets/*/*")]
+    return [file.read_text() for file in folder.glob("ottla/connect/secrets/*/*")]
 
 
 def test_database_that_fails_the_check_gets_no_connector(worker, tmp_path, capsys):

@@ -113,11 +113,11 @@ def test_groups_are_not_ready_while_their_connector_is_paused(worker):
 
 def test_only_the_named_topics_and_groups_are_awaited(worker):
     worker.positions = [[partition(), partition(topic="busy", next=0)]]
-    seconds_waited(worker, "copy", topics=["users"])
+    assert seconds_waited(worker, "copy", topics=["users"]) < 12
 
     others = [commit(group="audit", has_members=True), commit(topic="old", translated=None)]
     worker.positions = [[commit(), *others]]
-    seconds_waited(worker, "groups", topics=["users"], groups=["billing"])
+    assert seconds_waited(worker, "groups", topics=["users"], groups=["billing"]) < 12
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ def test_console_is_served(settings: dict[str, str]) -> None:
     ("settings", "reason"),
     [
         ({"http.console.enable": "false"}, "http.console.enable"),
-        ({**OPEN, "authorizer.enable": "true"}, "Passwords"),
+        ({**OPEN, "authorizer.enable": "true"}, "in plaintext"),
         (CERTIFICATE, "client certificate"),
         ({**OPEN, **CERTIFICATE}, "client certificate"),
         ({"http.listen": "0.0.0.0:8092"}, "this machine only"),

@@ -116,6 +116,8 @@ def test_contradictory_or_malformed_options_are_usage_errors(key):
     key("get", "--hex", "xyz", status=2)
     key("wait", "a", "--timeout", "soon", status=2)
 
+    assert key("list") == b""
+
 
 def test_schemas_encode_and_decode_alike_here_and_over_http(key, cluster, tmp_path):
     user = {"type": "record", "name": "User", "fields": [{"name": "age", "type": "int"}]}

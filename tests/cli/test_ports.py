@@ -10,6 +10,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.server.ports import Endpoint, check_port, free_ports
 from ottla.common.config.addresses import Address
 from ottla.testing.broker_process import free_port
+from tests.support.outcomes import error_of
 
 
 @pytest.fixture
@@ -32,11 +33,11 @@ def test_free_port_can_be_had_and_is_left_free() -> None:
     endpoint = Endpoint("gRPC", Address("127.0.0.1", port))
 
     check_port(endpoint)
-    check_port(endpoint)
+    assert error_of(check_port, endpoint) is None
 
 
 def test_any_port_can_be_had() -> None:
-    check_port(Endpoint("gRPC", Address("127.0.0.1", 0)))
+    assert error_of(check_port, Endpoint("gRPC", Address("127.0.0.1", 0))) is None
 
 
 def test_free_ports_are_different() -> None:

@@ -8,6 +8,7 @@ from ottla.common.config.topic_settings import MAX_TOPIC_BYTES, OPT_IN_SETTINGS,
 from ottla.model.errors import InvalidConfigError
 from ottla.model.metadata_levels import LATEST_LEVEL, VERSIONS
 from ottla.model.replacing import replace
+from tests.support.outcomes import error_of
 from tests.support.repository import ROOT
 
 SURFACE = ROOT / f"tests/checks/upgrade/surfaces/{VERSIONS[LATEST_LEVEL - 1]}.json"
@@ -38,9 +39,9 @@ def test_setting_is_rejected_just_below_its_level(key):
 
 @each_name
 def test_setting_is_accepted_at_its_level(key):
-    NEW.check_level({key: "1"}, LATEST_LEVEL)
+    assert error_of(NEW.check_level, {key: "1"}, LATEST_LEVEL) is None
 
 
 @each_name
 def test_setting_can_be_removed_below_its_level(key):
-    NEW.check_level({key: None}, LATEST_LEVEL - 1)
+    assert error_of(NEW.check_level, {key: None}, LATEST_LEVEL - 1) is None

@@ -5,6 +5,7 @@ import pytest
 from ottla.model.errors import NotEnoughReplicasError
 from ottla.replication.leader import JOIN_HOLD_MAX_MS, SettingsChanged, Tick
 from tests.replication.partition import ALL, Partition, committed, never_heard_of, propose
+from tests.support.outcomes import error_of
 
 # --- What is committed ---
 
@@ -142,11 +143,13 @@ def test_write_with_acks_all_is_refused_while_too_few_replicas_are_in_sync() -> 
 
 @pytest.mark.parametrize("acks", [0, 1])
 def test_write_with_fewer_acks_may_begin_with_any_number_in_sync(acks: int) -> None:
-    Partition(isr={1}, min_insync_replicas=3).leader.check_can_append(acks)
+    assert error_of(Partition(isr={1}, min_insync_replicas=3).leader.check_can_append, acks) is None
 
 
 def test_write_with_acks_all_may_begin_with_just_enough_in_sync() -> None:
-    Partition(isr={1, 2}, min_insync_replicas=2).leader.check_can_append(ALL)
+    assert (
+        error_of(Partition(isr={1, 2}, min_insync_replicas=2).leader.check_can_append, ALL) is None
+    )
 
 
 def test_topic_of_fewer_replicas_than_it_needs_in_sync_needs_all_of_them() -> None:

@@ -224,6 +224,8 @@ def test_every_electable_replica_holds_what_is_committed(seed: int) -> None:
     for _ in range(200):
         world.act()
 
+    world.check()
+
 
 @pytest.mark.parametrize("seed", seeds(50, quick=16))
 def test_everything_is_committed_and_all_in_sync_after_healing(seed: int) -> None:

@@ -25,6 +25,7 @@ from ottla.storage.directory.partition_metadata import (
 )
 from ottla.storage.uuid_text import uuid_from_text, uuid_to_text
 from simulation.machines.disk import SimulatedDisk
+from tests.support.outcomes import error_of
 
 DATA = Path("/data")
 FILE = DATA / "recovery-point-offset-checkpoint"
@@ -185,7 +186,7 @@ def test_removed_marker_does_not_come_back_in_a_crash(seed: int) -> None:
 
 
 def test_removing_a_missing_marker_is_no_error(disk: SimulatedDisk) -> None:
-    CleanShutdownMarker(disk, DATA).remove()
+    assert error_of(CleanShutdownMarker(disk, DATA).remove) is None
 
 
 # --- Whose directory it is --------------------------------------------------------------------

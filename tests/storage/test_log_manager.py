@@ -28,6 +28,7 @@ from tests.storage.data_directories import (
     started,
     stop,
 )
+from tests.support.outcomes import error_of
 
 
 @pytest.fixture
@@ -202,7 +203,7 @@ def test_topic_of_a_log_is_known_after_a_restart(disk: SimulatedDisk) -> None:
 def test_stop_lets_the_directory_go(disk: SimulatedDisk) -> None:
     stop(started(disk))
 
-    claim(disk)
+    assert error_of(claim, disk) is None
 
 
 def test_stop_that_fails_lets_the_directory_go_and_is_not_clean(disk: SimulatedDisk) -> None:
@@ -541,7 +542,12 @@ def test_log_that_comes_and_goes_within_the_delay_finds_a_free_name(disk: Simula
 
 
 def test_deleting_what_is_not_there_changes_nothing(disk: SimulatedDisk) -> None:
-    started(disk).delete(WEB, now_ms=0)
+    manager = started(disk)
+    before = disk.list(DATA)
+
+    manager.delete(WEB, now_ms=0)
+
+    assert (disk.list(DATA), manager.retention.take_due_removals(now_ms=60)) == (before, [])
 
 
 def test_removal_that_failed_can_be_run_again(disk: SimulatedDisk) -> None:

@@ -20,6 +20,7 @@ from ottla.storage.directory.quorum_voters import (
     remember_voters,
 )
 from simulation.machines.disk import SimulatedDisk
+from tests.support.outcomes import error_of
 
 DATA = Path("/data")
 ALONE = frozenset({BrokerId(0)})
@@ -59,7 +60,7 @@ def test_voters_survive_a_crash(disk: SimulatedDisk) -> None:
 def test_same_voters_may_start_again(disk: SimulatedDisk) -> None:
     remember_voters(DATA, THREE, file_system=disk)
 
-    remember_voters(DATA, THREE, file_system=disk)
+    assert error_of(remember_voters, DATA, THREE, file_system=disk) is None
 
 
 @pytest.mark.parametrize(("before", "told"), [(ALONE, THREE), (THREE, ALONE)])

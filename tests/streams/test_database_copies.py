@@ -325,7 +325,7 @@ def test_an_owner_who_is_no_superuser_adds_and_removes_without_a_trace(source):
     assert removed == f"{source.name} is removed; its topics remain"
     assert ["--keep-slot" in each for each in warnings] == [True]
     assert source.left() == []
-    assert list(source.connect.home.glob("ottla/tools/connect/secrets/*")) == []
+    assert list(source.connect.home.glob("ottla/connect/secrets/*")) == []
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType

@@ -7,6 +7,7 @@ from ottla.model.errors import OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 from ottla.tables.deletions import Deletions
 from ottla.tables.position import Kept, Mark, Position
+from tests.support.outcomes import error_of
 
 MARKED = bytes(gap(3, 9, leader_epoch=0, marked=True).view)
 UNMARKED = bytes(gap(6, 9, leader_epoch=0).view)
@@ -28,7 +29,7 @@ def test_mark_fails_if_the_earlier_or_the_current_retention_may_have_passed(kept
 
 @pytest.mark.parametrize(("offset", "now_ms"), [(5, 49), (9, 100), (0, 100)])
 def test_mark_is_harmless_for_a_reader_that_is_recent_beyond_it_or_without_keys(offset, now_ms):
-    check(offset, Kept(0, 50), 50, now_ms=now_ms)
+    assert error_of(check, offset, Kept(0, 50), 50, now_ms=now_ms) is None
 
 
 def test_missing_batch_may_have_had_a_tombstone_only_in_a_compacted_topic():

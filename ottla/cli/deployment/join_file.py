@@ -161,8 +161,7 @@ class JoinFile(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, om
 
     @property
     def ancestry(self) -> Ancestry:
-        """The plan's earlier revisions, which are stored as a note in the installer's
-        certificate."""
+        """The plan's earlier revisions, which are a note in the installer's certificate."""
         note = note_in(self.credentials[INSTALLER].encode())
         remedy = "repeat the plan on the workstation, and use the new file"
         return decode(note.encode() or b"{}", Ancestry, what="the join file", remedy=remedy)

@@ -23,7 +23,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec import Struct
 
-from ottla.cli.certs.create import AUTHORITY_DAYS_MIN
+from ottla.cli.certificates.create import AUTHORITY_DAYS_MIN
 from ottla.cli.deployment.backup_plan import BACKUP_USER, BackupSecrets
 from ottla.cli.deployment.join_file import (
     ANCESTORS_MAX,

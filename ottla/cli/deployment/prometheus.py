@@ -13,7 +13,7 @@ from importlib import resources
 from pathlib import Path
 from typing import Final
 
-from ottla.cli.certs.create import AUTHORITY_DAYS_MIN
+from ottla.cli.certificates.create import AUTHORITY_DAYS_MIN
 from ottla.cli.deployment.backup_plan import BACKUP_METRICS_PORT
 from ottla.cli.deployment.files import PRIVATE, write_file
 from ottla.cli.deployment.join_file import Cluster

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from ottla.cli.certs.commands import DAYS_DEFAULT
-from ottla.cli.certs.create import CLIENT_DEFAULT, make_certificates
+from ottla.cli.certificates.commands import DAYS_DEFAULT
+from ottla.cli.certificates.create import CLIENT_DEFAULT, make_certificates
 from ottla.cli.failure import CommandError
 from ottla.cli.output import say
 from ottla.cli.server.local_cluster_plan import certificate_settings, chosen_address

@@ -39,7 +39,7 @@ async def dial_quorum(channels: BrokerChannels, address: Address) -> Frames:
     if (reason := await why_unconnected(channel)) and not is_refused(reason):
         emit(CONNECTION_FAILED, about=address, address=address, reason=reason)
     stub = quorum_pb2_grpc.QuorumStub(channel)
-    # The call waits until the channel connects, so a starting peer is found without a further pause.
+    # The call waits until the channel connects, so a peer that starts is found at once.
     return _Dialled(stub.Link(request_iterator=None, wait_for_ready=True), address)
 
 

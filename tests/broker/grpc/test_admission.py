@@ -296,7 +296,7 @@ async def test_a_message_for_a_call_that_has_ended_is_still_taken_from_grpc() ->
 
     call.message.set_result(b"late")
 
-    await call.is_copied.wait()
+    assert await asyncio.wait_for(call.is_copied.wait(), 20)
 
 
 async def test_an_announcement_beyond_the_memory_names_the_limit() -> None:

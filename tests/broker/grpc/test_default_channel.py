@@ -59,6 +59,8 @@ async def test_granting_the_size_of_each_response_reads_small_batches_to_the_end
         await stream.write(log_pb2.FetchStreamRequest(credit_bytes=response.ByteSize()))
     stream.cancel()
 
+    assert offset == 300
+
 
 async def test_structured_stream_ends_when_its_credit_is_used_up(broker):
     await broker.append(*[batch(b"x")] * 300)

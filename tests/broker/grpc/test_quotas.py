@@ -19,6 +19,7 @@ from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.image import ClusterImage, QuotaEntity
 from ottla.v1 import log_pb2_grpc, topics_pb2, topics_pb2_grpc
 from tests.broker.grpc.fakes import ListedLogs, NamedTopics, new_server
+from tests.support.outcomes import error_of
 
 ANYBODY = QuotaEntity("ANONYMOUS")
 ANN = Caller("User:ann", "10.0.0.1")
@@ -123,4 +124,6 @@ def test_other_users_have_connections_of_their_own() -> None:
     connections = Connections(quotas(QuotaEntity("ann"), max_connections=1), per_host_max=10)
     connections.began("ipv4:10.0.0.1:1", ANN)
 
-    connections.began("ipv4:10.0.0.1:2", ANN._replace(principal="User:bob"))
+    assert (
+        error_of(connections.began, "ipv4:10.0.0.1:2", ANN._replace(principal="User:bob")) is None
+    )

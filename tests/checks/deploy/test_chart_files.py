@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from ottla.common.config.brokers.settings import SETTINGS
+from tests.support.outcomes import error_of
 from tests.support.repository import ROOT
 
 pytestmark = pytest.mark.smoke
@@ -28,7 +29,10 @@ def is_declared(path):
 
 
 def test_default_values_match_the_schema():
-    jsonschema.validate(yaml.safe_load((CHART / "values.yaml").read_text()), SCHEMA)
+    assert (
+        error_of(jsonschema.validate, yaml.safe_load((CHART / "values.yaml").read_text()), SCHEMA)
+        is None
+    )
 
 
 def test_every_value_that_a_template_reads_is_in_the_schema():

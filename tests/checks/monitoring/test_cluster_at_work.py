@@ -9,7 +9,7 @@ from urllib.request import urlopen
 import confluent_kafka
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer, Worker
 from ottla.model.errors import GroupIdNotFoundError

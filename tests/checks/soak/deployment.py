@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import httpx2
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin, NewTopic
 from ottla.model.acls import Acl, Operation, PatternType, Permission, ResourceType
 from ottla.model.errors import TopicAlreadyExistsError

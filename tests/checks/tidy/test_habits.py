@@ -11,6 +11,7 @@ from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.outcomes import error_of
 from tests.support.repository import ROOT
 
 PACKAGE = ROOT / "ottla"
@@ -282,7 +283,7 @@ def test_modules_import_each_other_in_no_circle() -> None:
         if module.path.name != "__init__.py"
     }
 
-    TopologicalSorter(imported).prepare()  # raises CycleError, which names them
+    assert error_of(TopologicalSorter(imported).prepare) is None
 
 
 def test_no_text_has_the_marks_of_two_changes_that_met() -> None:

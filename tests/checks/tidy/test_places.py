@@ -147,7 +147,7 @@ OTHERS = {
         "cli/deployment/workstation.py",
         "cli/server/secure.py",
         "cli/server/up.py",
-        "cli/certs/create.py",
+        "cli/certificates/create.py",
         "tools/connect/jars.py",
         "tools/connect/login.py",
         "tools/connect/plugin.py",

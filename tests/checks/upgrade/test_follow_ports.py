@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
 from ottla.testing.broker_process import free_port
 from ottla.testing.cluster_processes import ClusterProcesses

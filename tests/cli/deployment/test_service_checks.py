@@ -19,6 +19,7 @@ from ottla.cli.main import run
 from ottla.common.security.expiry import DAY_MS
 from ottla.model.replacing import replace
 from tests.cli.deployment.servers import LocalServer, join_file_of, loopback_names
+from tests.support.outcomes import error_of
 
 
 class FailingServer(LocalServer):
@@ -114,7 +115,7 @@ def test_trial_without_a_unit_does_not_judge_what_brokers_have_written(server, m
 
 
 def test_brokers_may_listen_only_on_the_address_of_their_name(server):
-    checks.check_addresses(server.layout.installed(), server)
+    assert error_of(checks.check_addresses, server.layout.installed(), server) is None
 
 
 def test_root_tries_its_own_server_first_and_then_the_others(server):

@@ -14,7 +14,7 @@ from typing import Any
 import grpc
 import pytest
 
-from ottla.cli.certs.create import create_certificates
+from ottla.cli.certificates.create import create_certificates
 from ottla.client import Admin, Consumer, NewTopic, Producer
 from ottla.client.settings import ConnectionOptions
 from ottla.common.security.tls import channel_credentials

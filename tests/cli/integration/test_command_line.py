@@ -581,8 +581,8 @@ def test_port_0_is_any_free_port(tmp_path: Path) -> None:
     with broker:
         for server in ("grpc", "kafka", "http"):
             host, _, port = str(broker.ready_line[server]).rpartition(":")
-            with socket.create_connection((host, int(port)), timeout=10):
-                pass
+            with socket.create_connection((host, int(port)), timeout=10) as connection:
+                assert connection.getpeername()[1] == int(port) != 0
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])

@@ -119,6 +119,8 @@ async def test_unregistering_succeeds_if_the_broker_is_gone_at_the_retry(admin, 
 
     await admin.unregister_broker(7)
 
+    assert 7 not in [each.broker_id for each in (await admin.describe_cluster()).brokers]
+
 
 async def test_error_for_an_existing_topic_names_the_earlier_attempt(admin, proxy):
     proxy.lose("CreateTopics")

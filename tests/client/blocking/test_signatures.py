@@ -1,6 +1,7 @@
 """Each blocking client has the methods of its asyncio client, with the same parameters."""
 
 import inspect
+from annotationlib import Format
 
 import pytest
 
@@ -26,7 +27,8 @@ def public_names(cls):
 def parameters(cls, name, *, without=()):
     member = getattr(cls, name)
     function = member.fget if isinstance(member, property) else member
-    return [p for p in inspect.signature(function).parameters.values() if p.name not in without]
+    signature = inspect.signature(function, annotation_format=Format.STRING)
+    return [p for p in signature.parameters.values() if p.name not in without]
 
 
 @by_client

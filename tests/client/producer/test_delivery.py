@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, wait_for_outcome
 from ottla.common.record.builder import BatchBuilder
 from ottla.model.ids import TopicPartition
@@ -13,8 +15,8 @@ async def test_settled_batch_is_not_waited_for() -> None:
     )
     batch.complete(Appended(7, -1))
 
-    async with asyncio.timeout(20):
-        await wait_for_outcome(RecordHandle(batch, 0, 5))
+    with pytest.raises(StopIteration):  # it returns without suspending
+        wait_for_outcome(RecordHandle(batch, 0, 5)).send(None)
 
 
 async def test_task_that_stops_waiting_leaves_nothing_in_the_batch() -> None:

@@ -206,7 +206,7 @@ async def test_send_and_wait_does_not_linger(cluster: FakeCluster) -> None:
         cluster.bootstrap, linger_ms=60_000, delivery_timeout_ms=120_000
     ) as producer:
         async with asyncio.timeout(20):
-            await producer.send_and_wait("web", b"x")
+            assert (await producer.send_and_wait("web", b"x")).offset == 0
 
 
 async def test_what_tasks_send_and_wait_for_together_travels_together(
@@ -483,14 +483,14 @@ async def test_broker_that_comes_up_late_is_found() -> None:
     await cluster.start()
 
     await starting
-    await producer.send_and_wait("web", b"x")
+    assert (await producer.send_and_wait("web", b"x")).offset == 0
     await producer.stop()
     await cluster.stop()
 
 
 async def test_one_bootstrap_server_that_answers_is_enough(cluster: FakeCluster) -> None:
     async with Producer(f"127.0.0.1:1,{cluster.bootstrap}") as producer:
-        await producer.send_and_wait("web", b"x")
+        assert (await producer.send_and_wait("web", b"x")).offset == 0
 
 
 async def test_broker_stamps_records_of_topics_with_log_append_time(cluster: FakeCluster) -> None:

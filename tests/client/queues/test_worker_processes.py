@@ -135,6 +135,8 @@ def test_long_jobs_of_three_leaders_are_spread_over_all_idle_workers(ottla_share
     with first, second, third:
         together.wait(30)
 
+    assert not together.broken
+
 
 def test_worker_with_tls_and_a_login_explains_each_missing_permission(tmp_path, caplog):
     def allow(kind, operation):

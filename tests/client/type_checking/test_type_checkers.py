@@ -17,6 +17,7 @@ from ottla import client
 from ottla.client import blocking
 from ottla.client.serialization import deserializer_for, to_bytes
 from ottla.client.settings import COMPRESSION_CODECS, REQUIRED_ACKS, Acks, CompressionType
+from tests.support.outcomes import error_of
 from tests.support.repository import ROOT
 
 PROGRAMS = Path(__file__).with_name("programs")
@@ -85,7 +86,7 @@ class TestChecker:
 
 @pytest.mark.parametrize("program", ["typed.py", "released.py"])
 def test_annotations_and_subclasses_are_valid_at_run_time(program):
-    runpy.run_path(str(PROGRAMS / program))
+    assert error_of(runpy.run_path, str(PROGRAMS / program)) is None
 
 
 @for_each_client

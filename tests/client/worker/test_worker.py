@@ -271,7 +271,7 @@ async def test_stop_interrupts_connecting():
     run = asyncio.create_task(connecting.run(handle_signals=False))
     await asyncio.sleep(0.01)
     await connecting.stop()
-    await run
+    assert await asyncio.wait_for(run, 20) is None
 
 
 @pytest.mark.slow

@@ -41,6 +41,7 @@ from ottla.v1 import (
     types_pb2,
 )
 from ottla.v1 import subscription_relay_pb2 as relay_pb2
+from tests.support.outcomes import error_of
 
 PACKAGE = Path(ottla.__file__).parent
 
@@ -148,4 +149,7 @@ def test_every_message_can_be_built_from_its_value(users):
 def test_every_relayed_call_fits_its_message():
     for field in relay_pb2.Relayed.DESCRIPTOR.oneofs_by_name["body"].fields:
         if field.name != "error":
-            conversion_of(getattr(calls, field.message_type.name), field.message_type)
+            assert (
+                error_of(conversion_of, getattr(calls, field.message_type.name), field.message_type)
+                is None
+            )

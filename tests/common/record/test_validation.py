@@ -23,6 +23,7 @@ from ottla.model.errors import (
 from ottla.model.limits import RECORDS_PER_BATCH_MAX
 from ottla.model.replacing import replace
 from tests.support.batches import batch as raw_batch
+from tests.support.outcomes import error_of
 
 NOW_MS = 1_700_000_000_000
 HOUR_MS = 3_600_000
@@ -76,20 +77,23 @@ def claiming(sent: RecordBatch, **fields: int) -> RecordBatch:
 
 @pytest.mark.parametrize("codec", Codec)
 def test_a_plain_batch_is_taken(codec: Codec) -> None:
-    check(batch(codec=codec))
+    assert error_of(check, batch(codec=codec)) is None
 
 
 def test_an_idempotent_batch_is_taken() -> None:
-    check(batch(producer_id=0, producer_epoch=0, base_sequence=0))
+    assert error_of(check, batch(producer_id=0, producer_epoch=0, base_sequence=0)) is None
 
 
 def test_a_transactional_batch_is_taken() -> None:
-    check(batch(producer_id=0, producer_epoch=0, base_sequence=0, attributes=0x10))
+    assert (
+        error_of(check, batch(producer_id=0, producer_epoch=0, base_sequence=0, attributes=0x10))
+        is None
+    )
 
 
 @pytest.mark.parametrize("epoch", [-1, 0, 7])
 def test_the_leader_epoch_that_a_client_sends_does_not_matter(epoch: int) -> None:
-    check(batch(partition_leader_epoch=epoch))
+    assert error_of(check, batch(partition_leader_epoch=epoch)) is None
 
 
 # --- Refused ------------------------------------------------------------------------
@@ -230,15 +234,17 @@ def test_the_past_ends_at_the_allowed_difference() -> None:
 
 
 def test_any_past_is_allowed_by_default() -> None:
-    check(stamped(0))
+    assert error_of(check, stamped(0)) is None
 
 
 def test_a_record_without_timestamp_is_taken() -> None:
-    check(stamped(-1), rules(timestamp_before_max_ms=1000))
+    assert error_of(check, stamped(-1), rules(timestamp_before_max_ms=1000)) is None
 
 
 def test_timestamps_do_not_matter_where_the_broker_stamps() -> None:
-    check(stamped(2**62), rules(timestamp_type=TimestampType.LOG_APPEND_TIME))
+    assert (
+        error_of(check, stamped(2**62), rules(timestamp_type=TimestampType.LOG_APPEND_TIME)) is None
+    )
 
 
 # --- Record by record ---------------------------------------------------------------
@@ -246,7 +252,10 @@ def test_timestamps_do_not_matter_where_the_broker_stamps() -> None:
 
 @pytest.mark.parametrize("codec", Codec)
 def test_records_that_are_what_the_header_says_are_taken(codec: Codec) -> None:
-    checked_records(batch(codec=codec), rules(), key_required=True, times_ms=[NOW_MS])
+    assert (
+        error_of(checked_records, batch(codec=codec), rules(), key_required=True, times_ms=[NOW_MS])
+        is None
+    )
 
 
 @pytest.mark.parametrize("codec", Codec)
@@ -273,7 +282,16 @@ def test_an_empty_key_is_a_key() -> None:
     builder = BatchBuilder()
     builder.append(key=b"", value=b"value", timestamp_ms=NOW_MS)
 
-    checked_records(RecordBatch.at(builder.build()), rules(), key_required=True, times_ms=[NOW_MS])
+    assert (
+        error_of(
+            checked_records,
+            RecordBatch.at(builder.build()),
+            rules(),
+            key_required=True,
+            times_ms=[NOW_MS],
+        )
+        is None
+    )
 
 
 def test_each_record_that_is_too_old_or_too_new_is_named() -> None:
@@ -321,4 +339,9 @@ def test_the_records_of_ordinary_batches_are_not_read(sent: RecordBatch) -> None
 def test_timestamps_in_the_middle_do_not_matter_where_the_broker_stamps() -> None:
     topic = rules(timestamp_type=TimestampType.LOG_APPEND_TIME)
 
-    checked_records(stamped(NOW_MS, 2**62), topic, key_required=False, times_ms=[NOW_MS])
+    assert (
+        error_of(
+            checked_records, stamped(NOW_MS, 2**62), topic, key_required=False, times_ms=[NOW_MS]
+        )
+        is None
+    )

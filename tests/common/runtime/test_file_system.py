@@ -12,6 +12,7 @@ from ottla.common.runtime.open_files import OpenFiles
 from ottla.common.runtime.posix import PosixFileSystem
 from ottla.common.runtime.retrying_files import RetryingFileSystem
 from simulation.machines.disk import SimulatedDisk
+from tests.support.outcomes import error_of
 
 
 def _posix() -> FileSystem:
@@ -257,7 +258,7 @@ def test_closed_file_refuses_everything(file: File, use: Callable[[File], object
 
 def test_closing_twice_is_no_error(file: File) -> None:
     file.close()
-    file.close()
+    assert error_of(file.close) is None
 
 
 # --- Opening ------------------------------------------------------------------------------
@@ -498,7 +499,7 @@ def test_held_directory_is_refused_to_others(disk: FileSystem, directory: Path) 
 def test_released_directory_can_be_held_again(disk: FileSystem, directory: Path) -> None:
     disk.lock(directory).release()
 
-    disk.lock(directory).release()
+    assert error_of(disk.lock(directory).release) is None
 
 
 def test_releasing_twice_does_not_release_the_next_holder(

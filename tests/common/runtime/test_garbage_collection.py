@@ -24,8 +24,8 @@ pytestmark = pytest.mark.skipif(
 
 BEGIN = """
 import gc, sys
-from ottla.common.runtime.garbage_collection import PATIENCE_CHECKS, FullCollections,
-freeze_survivors
+from ottla.common.runtime.garbage_collection import PATIENCE_CHECKS, FullCollections
+from ottla.common.runtime.garbage_collection import freeze_survivors
 
 class Cycle:
     __slots__ = ("itself",)

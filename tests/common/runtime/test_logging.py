@@ -17,6 +17,7 @@ from ottla.common.runtime.logging import (
     emit,
 )
 from ottla.model.ids import TopicPartition
+from tests.support.outcomes import error_of
 
 RECOVERED = Event("log.recovered", Severity.WARNING)
 STARTED = Event("broker.started")
@@ -191,7 +192,7 @@ def test_broken_stream_does_not_reach_who_emits() -> None:
     configure(form=Format.TEXT, stream=stream)
     stream.close()
 
-    emit(STARTED)
+    assert error_of(emit, STARTED) is None
 
 
 def test_cause_that_a_flood_kept_out_of_the_log_is_logged_once_afterwards(text: Lines) -> None:

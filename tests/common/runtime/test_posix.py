@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from ottla.common.runtime.posix import RECENT_BYTES_MAX, PosixFileSystem, raise_open_files_limit
+from tests.support.outcomes import error_of
 
 HOLD_AND_WAIT = """
 import sys
@@ -171,7 +172,7 @@ def test_sync_of_a_throw_away_disk_does_not_reach_the_operating_system(tmp_path:
     os.mkfifo(tmp_path / "pipe")
     pipe = PosixFileSystem(sync=False).open(tmp_path / "pipe")
 
-    pipe.sync()
+    assert error_of(pipe.sync) is None
     pipe.close()
 
 

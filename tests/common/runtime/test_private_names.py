@@ -13,6 +13,7 @@ from ottla.common.runtime.private_names import (
     check_names,
     require_private_names,
 )
+from tests.support.outcomes import error_of
 
 OWN_ENVIRONMENTS = ("eventsourcing", "quixstreams")
 
@@ -26,7 +27,7 @@ OWN_ENVIRONMENTS = ("eventsourcing", "quixstreams")
     ],
 )
 def test_installed_versions_have_all_names(use):
-    require_private_names(use)
+    assert error_of(require_private_names, use) is None
 
 
 @pytest.mark.parametrize(

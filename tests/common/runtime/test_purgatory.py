@@ -191,6 +191,9 @@ async def test_place_of_an_ended_waiter_is_free_again() -> None:
     room.purgatory.advance("p", 1)
 
     room.watch("2", ("p", 2))
+    room.purgatory.advance("p", 2)
+
+    assert room.names == ["1", "2"]
 
 
 async def test_waiting_coroutine_returns_when_the_offset_is_reached(room: Room) -> None:

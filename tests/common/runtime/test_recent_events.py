@@ -47,7 +47,7 @@ def test_exception_is_reduced_to_its_type_and_frames():
     event = kept("broker.failed", raised.value, traceback="ValueError: secret")
 
     assert (event["error"], "secret" in str(event)) == ("ValueError", False)
-    assert event["traceback"][0].startswith("tests/common/runtime/test_recent_events.py:")
+    assert event["traceback"][0].startswith("common/runtime/test_recent_events.py:")
 
 
 def test_long_event_keeps_only_its_heading():

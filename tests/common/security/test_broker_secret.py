@@ -14,6 +14,7 @@ from ottla.common.security.broker_secret import (
 )
 from ottla.model.errors import ClusterAuthorizationError, InvalidConfigError
 from tests.common.runtime.system_calls import ON_LINUX, syncs_and_renames
+from tests.support.outcomes import error_of
 
 OLD, NEW = "old-" * 8, "new-" * 8
 METHOD = "/ottla.v1.Controller/Submit"
@@ -43,7 +44,7 @@ def from_file(file):
     ],
 )
 def test_proof_is_valid(call):
-    check(**call)
+    assert error_of(check, **call) is None
 
 
 @pytest.mark.parametrize(

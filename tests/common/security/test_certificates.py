@@ -16,6 +16,7 @@ from ottla.common.security.identity import broker_of, common_name
 from ottla.common.security.tls import channel_credentials, peer_credentials
 from ottla.model.errors import InvalidConfigError
 from tests.common.security.server_credentials import server_credentials
+from tests.support.outcomes import error_of
 
 HOSTS = ("localhost", "127.0.0.1")
 
@@ -177,8 +178,12 @@ def test_authority_that_is_loaded_signs_as_before() -> None:
 
     issued = Authority.load(first.credential).issue("client", days=1)
 
-    x509.load_pem_x509_certificate(issued.certificate).verify_directly_issued_by(
-        x509.load_pem_x509_certificate(first.credential.certificate)
+    assert (
+        error_of(
+            x509.load_pem_x509_certificate(issued.certificate).verify_directly_issued_by,
+            x509.load_pem_x509_certificate(first.credential.certificate),
+        )
+        is None
     )
 
 

@@ -2,7 +2,7 @@
 
 import ssl
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.common.security.tls import grpc_context
 
 

@@ -173,7 +173,9 @@ async def test_follower_that_waits_for_its_leader_takes_new_certificates(secured
     secured.stack.push_async_callback(channels.close)
 
     async with asyncio.timeout(20):
-        await channels.ready(secured.broker.grpc_address)
+        channel = await channels.ready(secured.broker.grpc_address)
+
+    assert channel.get_state() is grpc.ChannelConnectivity.READY
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from urllib.request import urlopen
 
 from confluent_kafka import KafkaError, Producer
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin
 from ottla.testing.broker_process import BrokerProcess, free_port
 from tests.integration.access.token_provider import Provider

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin, ConfigResource, NewTopic, Producer
 from ottla.common.config.brokers.broker_config import broker_config
 from ottla.common.runtime.system_clock import SystemClock

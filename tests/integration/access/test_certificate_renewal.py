@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
 from ottla.testing.cluster_processes import ClusterProcesses
 from tests.support.polling import until

@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from ottla.broker.lifecycle import Broker
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin
 from ottla.common.config.brokers.broker_config import broker_config
 from ottla.common.wire.messages.describe_user_scram_credentials import (

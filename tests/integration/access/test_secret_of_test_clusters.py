@@ -24,4 +24,6 @@ def test_restricted_cluster_commits_a_transaction_on_all_brokers(kind):
             for _ in range(2):  # the second begins only when the first one's markers are written
                 with producer.transaction():
                     for partition in range(3):
-                        producer.send_and_wait("orders", b"x", partition=partition)
+                        sent = producer.send_and_wait("orders", b"x", partition=partition)
+
+    assert sent.offset == 2  # after the first transaction's record and marker

@@ -13,6 +13,7 @@ from ottla.celery.publisher import Publisher
 from ottla.testing.broker_process import BrokerProcess, free_port
 from ottla.v1.access_pb2 import ListUsersRequest, ListUsersResponse
 from tests.integration.access.token_provider import AUDIENCE, ISSUER, Provider
+from tests.support.outcomes import error_of
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(120)]
 
@@ -107,5 +108,5 @@ def test_task_is_sent_after_its_token_expired_between_calls(broker, provider):
         publisher.publish("jobs", {})
         time.sleep(5)
 
-        publisher.publish("jobs", {})
-        publisher.publish("other-jobs", {})
+        assert error_of(publisher.publish, "jobs", {}) is None
+        assert error_of(publisher.publish, "other-jobs", {}) is None

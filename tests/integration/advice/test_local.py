@@ -84,11 +84,11 @@ def test_unreachable_advertised_address_is_replaced(user, tmp_path):
 def test_new_certificates_start_a_cluster_and_are_renewed(user, tmp_path):
     out = tmp_path / "certificates"
     created = user.run("certs", "create", "--out", out, "--brokers", "1", "--days", "2")
-    up = user.copy("cli/certs/create.py", "up --brokers --certs", created)
+    up = user.copy("cli/certificates/create.py", "up --brokers --certs", created)
 
     with BrokerProcess(subcommand=up, kafka_name="SSL") as broker:
         user.connect_to(broker.grpc_address)
-        assert user.follow("cli/certs/create.py", "topic list", created) == ""
+        assert user.follow("cli/certificates/create.py", "topic list", created) == ""
         user.set_variable("OTTLA_CERTS", str(out))
 
         with user.resolving(
@@ -204,7 +204,7 @@ def test_expired_authority_is_renewed(user, tmp_path):
     unconnected = user.run("topic", "list", *files, status=1)
     uncreated = user.run("certs", "create", "--out", tmp_path, status=1)
 
-    command = user.copy("cli/certs/create.py", "certs renew --out", uncreated)
+    command = user.copy("cli/certificates/create.py", "certs renew --out", uncreated)
     others = (
         user.copy(
             "common/security/certificates.py",
@@ -226,7 +226,9 @@ def test_certificates_without_their_authority_are_created_anew(user, tmp_path):
     (tmp_path / "ca-key.pem").unlink()
     rejected = user.run("certs", "renew", "--out", tmp_path, status=1)
 
-    user.follow("cli/certs/create.py", "certs create --out", rejected, NEW_DIR=tmp_path / "new")
+    user.follow(
+        "cli/certificates/create.py", "certs create --out", rejected, NEW_DIR=tmp_path / "new"
+    )
 
     assert days_left(tmp_path / "new", "broker-0") == 365
 

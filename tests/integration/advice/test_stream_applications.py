@@ -130,6 +130,8 @@ def test_group_is_deleted_after_its_internal_topics(user, app):
 
     user.run("group", "delete", app.group, "--yes")
 
+    assert app.group not in [each.group_id for each in app.admin.list_groups()]
+
 
 def test_offsets_behind_the_state_are_restored(user, app):
     app.record(Position("read", *app.input).key, 8)
@@ -220,6 +222,8 @@ def test_changelog_of_an_application_with_a_longer_name_is_not_the_groups(user, 
     plain.create(f"{plain.group}-v2-totals-changelog")
 
     user.run("group", "reset-offsets", plain.group, "--to-earliest", "--yes")
+
+    assert plain.admin.group_offsets(plain.group)[plain.input].offset == 0
 
 
 def test_repartition_topic_is_not_read_again_together_with_its_input(user, plain):

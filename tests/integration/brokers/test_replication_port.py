@@ -6,7 +6,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.client import Admin, NewTopic, Producer
 from ottla.common.security.tls import channel_credentials
 from ottla.testing.broker_process import free_port

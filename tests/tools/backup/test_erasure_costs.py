@@ -48,7 +48,7 @@ class Calls:
         sys.setprofile(self._before)
 
     def _note(self, frame, event, _):
-        self.total += event == "call" and "/ottla/erasing/" in frame.f_code.co_filename
+        self.total += event == "call" and "/ottla/common/erasing/" in frame.f_code.co_filename
 
 
 def stored_records(cluster, manifest):

@@ -33,6 +33,6 @@ def test_plugin_has_its_classes_beside_debezium(tmp_path, options):
 
     folder = plugin_directory(jars) / "ottla"
     with zipfile.ZipFile(folder / "ottla.jar") as jar:
-        assert "ottla/tools/connect/PostgresSource.class" in jar.namelist()
+        assert "ottla/connect/PostgresSource.class" in jar.namelist()
     assert list(folder.glob("debezium-connector-postgres-*.jar"))
     assert bool(fetched) == bool(options)

@@ -7,6 +7,7 @@ from ottla.broker.http.port.errors import HttpRequestError
 from ottla.broker.http_login import check_transport
 from ottla.common.config.brokers.broker_config import BadConfigurationError, broker_config
 from ottla.common.config.brokers.entrances import http_needs_login
+from tests.support.outcomes import error_of
 
 EXPOSED = {"http.listen": "0.0.0.0:8092"}
 RULES = {"authorizer.enable": "true"}
@@ -82,7 +83,7 @@ def test_login_is_rejected_on_a_weaker_connection_than_other_ports_take(
     ],
 )
 def test_login_is_checked_on_a_connection_that_other_ports_take(settings, connection):
-    check_transport(config(EXPOSED | settings), connection, has_login=True)
+    assert error_of(check_transport, config(EXPOSED | settings), connection, has_login=True) is None
 
 
 def test_origins_are_compared_as_browsers_send_them():

@@ -49,10 +49,16 @@ async def test_batch_for_a_topic_that_cannot_exist(api):
 async def test_lines_may_exceed_the_limit_together(api):
     lines = (b'"%s"\n' % (b"x" * 500_000)) * 5
 
-    await api.ok("POST", f"{await api.topic()}/records", lines, content_type=LINES)
+    reply = await api.request("POST", f"{await api.topic()}/records", lines, content_type=LINES)
+
+    assert reply.status == 200
 
 
 async def test_value_may_exceed_the_limit_if_its_topic_compresses_it(api):
     await api.admin.create_topics([NewTopic("packed", 1, configs={"compression.type": "zstd"})])
 
-    await api.ok("POST", "/v1/topics/packed/records", bytes(3 * MIB), content_type=BYTES)
+    reply = await api.request(
+        "POST", "/v1/topics/packed/records", bytes(3 * MIB), content_type=BYTES
+    )
+
+    assert reply.status == 200

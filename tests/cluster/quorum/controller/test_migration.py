@@ -15,6 +15,7 @@ from ottla.model.replacing import replace
 from tests.cluster.quorum.controller.control_plane import Quorum
 from tests.cluster.world import ManualClock, until
 from tests.controller.metadata import CLUSTER_ID, Metadata
+from tests.support.outcomes import error_of
 
 OLD, NEW = 0, LATEST_LEVEL
 CONTROLLER, EPOCH = 1, 1
@@ -79,7 +80,7 @@ def test_broker_exits_under_an_older_controller():
 
 
 def test_broker_leaves_the_decision_to_a_new_controller():
-    check(2, {CONTROLLER: NEW, 3: OLD})
+    assert error_of(check, 2, {CONTROLLER: NEW, 3: OLD}) is None
 
 
 @pytest.mark.parametrize(
@@ -92,7 +93,7 @@ def test_broker_leaves_the_decision_to_a_new_controller():
     ],
 )
 def test_broker_stays_beside_the_previous_release(state):
-    check(2, {CONTROLLER: OLD, 3: OLD}, **state)
+    assert error_of(check, 2, {CONTROLLER: OLD, 3: OLD}, **state) is None
 
 
 async def test_new_controller_migrates_once_the_last_broker_has_greeted_it():

@@ -23,6 +23,7 @@ from tests.cluster.quorum.raft.quorum_nodes import (
     a_server,
     an_id,
 )
+from tests.support.outcomes import error_of
 from tests.support.polling import until
 
 FOUNDERS = VoterSet.founders((1, 2, 3))
@@ -57,11 +58,14 @@ def check_both(one, other):
 
 
 def test_broker_with_the_founders_links_with_one_that_has_later_voters():
-    check_both(hello(1, FOUNDERS), hello(4, voters(9, 4, 5, 6)))
+    assert error_of(check_both, hello(1, FOUNDERS), hello(4, voters(9, 4, 5, 6))) is None
 
 
 def test_new_broker_joins_through_an_observer():
-    check_both(hello(8, NO_VOTERS, cluster_id=""), hello(7, voters(0, 1, 2, 3)))
+    assert (
+        error_of(check_both, hello(8, NO_VOTERS, cluster_id=""), hello(7, voters(0, 1, 2, 3)))
+        is None
+    )
 
 
 def test_two_new_brokers_wait_for_a_cluster():
@@ -107,7 +111,9 @@ def test_lagging_broker_accepts_a_former_voter_with_a_new_directory():
     known = replace(NOTHING_KNOWN, voters={3: an_id(3)}, metadata_offset=5)
     theirs = hello(3, voters(9, 1, 2), directory_id=EMPTY_DIRECTORY)
 
-    check_hello(theirs, ours=hello(1, FOUNDERS), known=known, latest=FOUNDERS)
+    assert (
+        error_of(check_hello, theirs, ours=hello(1, FOUNDERS), known=known, latest=FOUNDERS) is None
+    )
 
 
 def test_configured_address_overrides_the_registered_and_the_stored_one():

@@ -15,6 +15,7 @@ from ottla.common.security.identity import check_broker
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.ids import BrokerId
 from tests.cluster.quorum.raft.quorum_nodes import HOST, Quorum, an_id
+from tests.support.outcomes import error_of
 
 CALLED, CALLER = BrokerId(0), BrokerId(1)
 
@@ -96,8 +97,8 @@ async def test_broker_with_another_certificate_is_refused(
 
 
 def test_caller_without_a_certificate_is_trusted_where_none_is_required() -> None:
-    check_broker({"transport_security_type": [b"ssl"]}, CALLER)
-    check_broker({}, CALLER)
+    assert error_of(check_broker, {"transport_security_type": [b"ssl"]}, CALLER) is None
+    assert error_of(check_broker, {}, CALLER) is None
 
 
 @pytest.mark.parametrize(

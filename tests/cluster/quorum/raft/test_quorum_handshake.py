@@ -12,6 +12,7 @@ from ottla.cluster.quorum.raft.handshake import (
 from ottla.model.errors import InconsistentClusterIdError, InconsistentVoterSetError
 from ottla.model.ids import BrokerId, MetadataOffset
 from ottla.model.replacing import replace
+from tests.support.outcomes import error_of
 
 ME, PEER, THIRD, OBSERVER = map(BrokerId, (1, 2, 3, 9))
 VOTERS = frozenset({ME, PEER, THIRD})
@@ -32,15 +33,21 @@ CALLED = replace(OURS, peer_id=None)
 
 
 def test_nodes_that_agree_may_speak() -> None:
-    check_hello(THEIRS, ours=OURS, known=KNOWN)
-    check_hello(replace(THEIRS, peer_id=None), ours=OURS, known=KNOWN)
-    check_hello(THEIRS, ours=CALLED, known=KNOWN)
+    assert error_of(check_hello, THEIRS, ours=OURS, known=KNOWN) is None
+    assert error_of(check_hello, replace(THEIRS, peer_id=None), ours=OURS, known=KNOWN) is None
+    assert error_of(check_hello, THEIRS, ours=CALLED, known=KNOWN) is None
 
 
 @pytest.mark.parametrize(("theirs", "ours"), [("", "c"), ("c", ""), ("", "")])
 def test_unknown_cluster_agrees_with_every_cluster(theirs: str, ours: str) -> None:
-    check_hello(
-        replace(THEIRS, cluster_id=theirs), ours=replace(OURS, cluster_id=ours), known=KNOWN
+    assert (
+        error_of(
+            check_hello,
+            replace(THEIRS, cluster_id=theirs),
+            ours=replace(OURS, cluster_id=ours),
+            known=KNOWN,
+        )
+        is None
     )
 
 
@@ -82,14 +89,16 @@ def test_voter_with_another_directory_learns_what_is_wrong_and_the_way_back() ->
 
 
 def test_directory_that_is_not_known_yet_may_be_any() -> None:
-    check_hello(THEIRS, ours=OURS, known=NOTHING_KNOWN)
-    check_hello(THEIRS, ours=OURS, known=replace(KNOWN, voters={PEER: b""}))
+    assert error_of(check_hello, THEIRS, ours=OURS, known=NOTHING_KNOWN) is None
+    assert (
+        error_of(check_hello, THEIRS, ours=OURS, known=replace(KNOWN, voters={PEER: b""})) is None
+    )
 
 
 def test_directory_of_an_observer_does_not_matter() -> None:
     observer = replace(THEIRS, node_id=OBSERVER, directory_id=OTHER_DIRECTORY)
 
-    check_hello(observer, ours=CALLED, known=KNOWN)
+    assert error_of(check_hello, observer, ours=CALLED, known=KNOWN) is None
 
 
 def test_voter_that_was_readmitted_is_let_in_by_a_node_that_is_behind() -> None:
@@ -123,13 +132,15 @@ def test_voter_with_a_copy_of_its_directory_may_have_forgotten_its_votes() -> No
 
 
 def test_voters_that_all_have_copies_accept_each_other() -> None:
-    check_hello(COPY, ours=OURS, known=KNOWN, is_copy=True)
+    assert error_of(check_hello, COPY, ours=OURS, known=KNOWN, is_copy=True) is None
 
 
 def test_broker_that_does_not_vote_accepts_a_copy() -> None:
     observer = replace(OURS, node_id=OBSERVER)
 
-    check_hello(replace(COPY, peer_id=OBSERVER), ours=observer, known=KNOWN)
+    assert (
+        error_of(check_hello, replace(COPY, peer_id=OBSERVER), ours=observer, known=KNOWN) is None
+    )
 
 
 def test_lost_directory_is_no_copy_for_those_who_have_copies() -> None:

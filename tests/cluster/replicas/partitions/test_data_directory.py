@@ -7,6 +7,7 @@ import pytest
 from ottla.cluster.replicas.partitions.data_directory import DataDirectory, Use
 from ottla.model.errors import DiskFullError, OutOfDescriptorsError, StorageError
 from ottla.model.limits import MIB
+from tests.support.outcomes import error_of
 
 
 class Disk:
@@ -74,7 +75,7 @@ def test_space_that_is_freed_within_the_reserve_is_used_again(disk: Disk) -> Non
     disk.free_mib = 40
     disk.directory.look()
 
-    disk.directory.check_writable(1 * MIB, Use.COORDINATION)
+    assert error_of(disk.directory.check_writable, 1 * MIB, Use.COORDINATION) is None
 
 
 def test_reserve_is_closed_from_a_failed_write_until_a_probe_succeeds(disk: Disk) -> None:
@@ -123,7 +124,7 @@ def test_reserve_is_a_tenth_of_a_small_disk() -> None:
         Path("/data"), space=lambda: (11 * MIB, 100 * MIB), reserve_bytes=80 * MIB
     )
 
-    directory.check_writable(1 * MIB)
+    assert error_of(directory.check_writable, 1 * MIB) is None
 
 
 def test_want_of_descriptors_stops_no_writes(disk: Disk) -> None:

@@ -1,5 +1,7 @@
 """A follower is let in if it is who it says, and a copy begins where both logs agree."""
 
+import asyncio
+
 import pytest
 
 from ottla.common.record.batch import split_batches
@@ -86,7 +88,7 @@ async def test_message_that_is_not_protobuf_ends_the_call(leading: Leading) -> N
 
 
 async def test_call_without_a_message_ends_by_itself(leading: Leading) -> None:
-    await served(leading, None)
+    assert await asyncio.wait_for(served(leading, None), 20) is None
 
 
 async def test_second_stream_of_a_broker_ends_its_first(leading: Leading) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from compat.object_stores import CLOUD_VARIABLES
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from tests.common.runtime.stores.mock_bucket import ENVIRONMENT, MockBucket
 
 

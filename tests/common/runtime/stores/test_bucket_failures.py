@@ -10,7 +10,7 @@ import traceback
 
 import pytest
 
-from ottla.cli.certs.create import make_certificates
+from ottla.cli.certificates.create import make_certificates
 from ottla.common.runtime.bucket_credentials import require_credentials
 from ottla.common.runtime.objects import StoreRejectedError, StoreUnavailableError
 from ottla.common.runtime.stores import open_blocking_store

@@ -15,6 +15,7 @@ from ottla.common.schemas.codec.shapes import shape_of
 from tests.common.schemas.codec.small_schemas import of, rejects
 from tests.common.schemas.values.test_plain_json import Level
 from tests.common.schemas.values.test_writing_classes import A, B, Ids, Loose
+from tests.support.outcomes import error_of
 
 AT = datetime(2026, 1, 31, 12, tzinfo=UTC)
 REPEATED = [datetime(2026, 10, 25, 2, minute, fold=1, tzinfo=ZoneInfo("CET")) for minute in (1, 2)]
@@ -36,7 +37,7 @@ REPEATED = [datetime(2026, 10, 25, 2, minute, fold=1, tzinfo=ZoneInfo("CET")) fo
     ids=repr,
 )
 def test_value_has_arrived_through_a_schema(annotation, sent, read):
-    Comparison().check(shape_of(annotation), sent, read)
+    assert error_of(Comparison().check, shape_of(annotation), sent, read) is None
 
 
 @pytest.mark.parametrize(

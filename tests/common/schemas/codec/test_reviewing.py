@@ -16,6 +16,7 @@ from ottla.common.schemas.codec.base import path_to
 from ottla.common.schemas.codec.json_values import unsupported_field
 from ottla.common.schemas.codec.reviewing import review_instance, write_tolerant_json
 from tests.common.schemas.codec.small_schemas import model, of, rejects
+from tests.support.outcomes import error_of
 
 T = TypeVar("T")
 AT, DAY = datetime(2026, 1, 31, 12, tzinfo=UTC), date(2026, 1, 31)
@@ -164,12 +165,12 @@ def test_different_value_is_rejected_with_its_path(annotation, sent, arrived, pa
     ],
 )
 def test_rounding_by_the_type_of_a_field_is_accepted(annotation, sent, arrived):
-    review_field(annotation, sent, arrived)
+    assert error_of(review_field, annotation, sent, arrived) is None
 
 
 @pytest.mark.parametrize(("cls", "sent", "arrived"), [(Coarse, [1], [0]), (Custom, 1, 0)])
 def test_serializer_may_change_a_number(cls, sent, arrived):
-    review(cls(x=sent), lambda: cls(x=arrived))
+    assert error_of(review, cls(x=sent), lambda: cls(x=arrived)) is None
 
 
 def test_serializer_may_not_change_text():

@@ -1,0 +1,1 @@
+"""``ottla certs``: creates and renews certificates."""
