@@ -101,9 +101,13 @@ demo-activity: $(STREAMS) ## page views counted by two instances, one is killed;
 demo-warehouse: $(WAREHOUSE) ## page views in an Iceberg table every hour; the writer is killed; QUICK=1
 	@.venv-warehouse/bin/python examples/drills/warehouse/demo.py $(if $(QUICK),--quick)
 
-test: $(READY)       ## the test suite, real processes included; four to six minutes on two cores
+test: $(READY)       ## the test suite, real processes included; under three minutes on two cores
 	@$(PY) -m pytest $(PLUGINS) -q -rfEs -n 4 --shards $(if $(NO_SKIPS),--no-skips) $(IN_TESTS) \
-	  --slowest 20 -m "not (slow or smoke or faults or upgrade)"
+	  --slowest 20 -m "not (extended or slow or smoke or faults or upgrade)"
+
+.PHONY: extended
+extended: $(READY)   ## the further cases that `make test` has no time for; four minutes on two cores
+	@$(PYTEST) $(PLUGINS) -n 4 --shards --slowest 20 -m "extended and not (slow or faults)" $(IN_TESTS)
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee, and quick tests of the integrations
 	@$(PYTEST) $(PLUGINS) -n 2 --dist worksteal --slowest 5 -m smoke $$(grep -rl --include='test_*.py' mark.smoke tests | sort)

@@ -150,7 +150,7 @@ def _ottla_session_cluster(ottla_settings: Mapping[str, str]) -> Iterator["Ottla
 
 @pytest.fixture
 def ottla_shared_broker(
-    request: pytest.FixtureRequest, _ottla_session_broker: OttlaCluster
+    request: pytest.FixtureRequest, _ottla_session_broker: "OttlaCluster"
 ) -> Iterator["OttlaBroker"]:
     """One broker for all tests of the run; what a test did to it is healed afterwards."""
     with _healed(request, _ottla_session_broker):
@@ -159,7 +159,7 @@ def ottla_shared_broker(
 
 @pytest.fixture
 def ottla_shared_cluster(
-    request: pytest.FixtureRequest, _ottla_session_cluster: OttlaCluster
+    request: pytest.FixtureRequest, _ottla_session_cluster: "OttlaCluster"
 ) -> Iterator["OttlaCluster"]:
     """Three brokers for all tests of the run; what a test did to them is healed afterwards."""
     with _healed(request, _ottla_session_cluster):

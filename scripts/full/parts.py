@@ -56,10 +56,11 @@ PROFILES: Final = (
 _SERVERS_PAGE: Final = "test_servers.py or test_one_server.py"
 _LIBRDKAFKA: Final = "librdkafka,librdkafka-consumer,librdkafka-share"
 
-GATE: Final = Part("gate", 6, ".ci/run")
+GATE: Final = Part("gate", 5, ".ci/run")
 
 RELEASE: Final = (
     GATE,
+    Part("extended", 5, "make extended"),
     Part("faults", 40, "make faults"),
     Part("upgrade", 8, "make upgrade"),
     Part("chaos", 8, "make chaos ROUNDS=8 ON=containers"),

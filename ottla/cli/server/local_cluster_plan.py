@@ -152,7 +152,7 @@ def plan_cluster(wanted: Wanted) -> ClusterPlan:
     registries = [] if registry is None else rows.row(Endpoint("schema registry", registry, count))
     first = common.listeners.replication or Address(grpc[0].host, 0)
     replication = rows.row(Endpoint("gRPC replication", first, count, by_flags=False))
-    # Where broker 0 keeps its data, the others do beside it.
+    # The data directories of the other brokers are siblings of that of broker 0.
     directories = broker_directories(common.storage.log_dir.parent, count)
     voters = local_voters(directories, is_count_specified=wanted.is_count_specified)
     shared = {

@@ -34,7 +34,7 @@ class Verdict(Struct, frozen=True, kw_only=True):
     lacks: Sequence[str] = ()
     """What the cluster could not serve when it was created."""
     lacks_spare: bool = False
-    """As after an interruption just before the end of the backup."""
+    """Whether the manifest's spare copy is missing, because the backup was interrupted."""
 
 
 class Verification:

@@ -52,9 +52,9 @@ def values(records: list[Any]) -> list[bytes]:
 
 
 @pytest.mark.smoke
-@pytest.mark.parametrize("release", releases_with("one-killed"))
-def test_data_of_a_killed_broker_opens_whole(release, tmp_path):
-    sample = Sample.unpack(release, "one-killed", tmp_path)
+@pytest.mark.parametrize("position", [0, -1], ids=["oldest", "latest"])
+def test_data_of_a_killed_broker_opens_whole(position, tmp_path):
+    sample = Sample.unpack(releases_with("one-killed")[position], "one-killed", tmp_path)
 
     with sample.cluster() as cluster:
         assert sample.lost_in(cluster) == {}

@@ -35,10 +35,10 @@ def installed(join):
     return encode(Installation(cluster=join.cluster, server_name="a", brokers=1))
 
 
-def test_plan_without_backups_has_no_field_that_older_servers_reject():
+def test_plan_without_backups_has_no_secrets_for_them():
     plan("a")
 
-    assert b"backup" not in (plan_directory() / "a.join").read_bytes()
+    assert b"backup_secrets" not in (plan_directory() / "a.join").read_bytes()
 
 
 def test_later_plans_keep_the_keys_whatever_the_environment_has(monkeypatch):

@@ -107,7 +107,7 @@ def findings_with_commands():
 
 
 def _checks():
-    for file in sorted((PACKAGE / "health").glob("*.py")):
+    for file in sorted((PACKAGE / "tools/health").glob("*.py")):
         yield file.relative_to(PACKAGE).as_posix(), ast.parse(file.read_text())
 
 

@@ -25,10 +25,15 @@ from tests.integration.advice.sources import (
     findings_with_commands,
     path_of,
 )
+from tests.support.repository import ROOT
 
 HERE = Path(__file__).parent
-ELSEWHERE = ("upgrade/test_advice.py", "loading/test_page.py", "streams/test_dead_letters.py")
-SITUATIONS = [*HERE.glob("test_*.py"), *(HERE.parent / each for each in ELSEWHERE)]
+ELSEWHERE = (
+    "checks/upgrade/test_advice.py",
+    "tools/loading/test_page.py",
+    "streams/test_dead_letters.py",
+)
+SITUATIONS = [*HERE.glob("test_*.py"), *(ROOT / "tests" / each for each in ELSEWHERE)]
 
 MENTIONS = {
     ("cli/main.py", "up"),  # which it removes from the errors on a server

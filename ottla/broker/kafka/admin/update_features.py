@@ -92,7 +92,7 @@ class UpdateFeaturesHandler:
                 f"{update.upgrade_type}; use 1 (upgrade)"
             )
         if update.feature == GROUP_FEATURE:
-            # It is so whatever the cluster has agreed on.
+            # This feature has one fixed level, independent of the cluster's metadata level.
             if update.max_version_level == GROUP_FEATURE_LEVEL:
                 return None
             return InvalidUpdateVersionError(

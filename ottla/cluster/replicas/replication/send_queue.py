@@ -93,8 +93,8 @@ ROUND_UPDATES_DELAY_MS: Final = 100
 an acknowledgement proves that it has no readers."""
 
 CATCH_UP_PAUSE_MS: Final = 2
-"""Replaces ``GATHER_MS_MAX`` after a message of the catch-up queue: about the follower's time for
-it. So rounds find the stream empty, and a burst does not wait for a slow disk or link."""
+"""Replaces ``GATHER_MS_MAX`` after a message of the catch-up queue. A follower needs about this
+long to handle that message, so the next round finds the stream empty, and is not delayed."""
 
 CATCH_UP_BURST_MESSAGES: Final = 6
 """The number of catch-up messages after which ``GATHER_MS_MAX`` applies once. Otherwise a slower
