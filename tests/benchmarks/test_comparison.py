@@ -41,6 +41,7 @@ def test_disturbed_rounds_are_reported():
     assert last_row(found).endswith("disturbed 1 of 1 rounds")
 
 
+@pytest.mark.extended
 def test_side_runs_its_own_ottla_and_variables_with_the_loads_of_the_working_tree(tmp_path):
     for package in ("ottla", "benchmarks"):
         (tmp_path / "old" / package).mkdir(parents=True)

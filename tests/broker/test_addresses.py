@@ -11,6 +11,7 @@ from ottla.testing.broker_process import free_port
 from tests.common.runtime.test_listening import answers, needs_ipv6
 
 
+@pytest.mark.extended
 @needs_ipv6
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "0.0.0.0", "[::]"])
 async def test_each_port_is_reached_at_both_addresses_of_localhost(

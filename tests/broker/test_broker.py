@@ -98,6 +98,7 @@ async def get(running: RunningBroker, path: str) -> tuple[int, str]:
     return await asyncio.to_thread(read)
 
 
+@pytest.mark.extended
 async def test_real_directory_keeps_everything_from_one_start_to_the_next(tmp_path: Path) -> None:
     values = {
         "grpc.listen": "127.0.0.1:0",
@@ -126,6 +127,7 @@ async def test_all_that_goes_on_in_the_background_does_once_it_serves(
     assert broker.broker._tasks.names == tuple(sorted(IN_THE_BACKGROUND))
 
 
+@pytest.mark.extended
 async def test_archive_downloads_stop_after_their_readers(broker: RunningBroker) -> None:
     ended = []
     for task in asyncio.all_tasks():
@@ -137,6 +139,7 @@ async def test_archive_downloads_stop_after_their_readers(broker: RunningBroker)
     assert readers <= set(ended[: ended.index("archive downloads")])
 
 
+@pytest.mark.extended
 async def test_directory_of_a_running_broker_is_refused(broker: RunningBroker) -> None:
     with pytest.raises(DirectoryInUseError):
         await another(broker).start()
@@ -144,6 +147,7 @@ async def test_directory_of_a_running_broker_is_refused(broker: RunningBroker) -
     assert (await broker.append()).error.code == 0
 
 
+@pytest.mark.extended
 async def test_directory_of_another_node_is_refused(broker: RunningBroker) -> None:
     await broker.stop()
 
@@ -167,6 +171,7 @@ async def test_taken_port_is_refused_and_leaves_the_directory_free(broker: Runni
     await elsewhere.stop()
 
 
+@pytest.mark.extended
 async def test_certificate_that_does_not_exist_is_refused(broker: RunningBroker) -> None:
     await broker.stop()
     files = {"ssl__certificate__location": "/none.pem", "ssl__key__location": "/none.key"}
@@ -192,6 +197,7 @@ async def test_lost_metadata_log_is_no_reason_to_delete_every_partition(
     await broker.start()
 
 
+@pytest.mark.extended
 async def test_start_that_fails_half_way_writes_no_checkpoint(broker: RunningBroker) -> None:
     await broker.append()
     await broker.stop()
@@ -228,6 +234,7 @@ async def test_failing_metadata_log_fails_the_broker(broker: RunningBroker) -> N
     assert (status, "failed" in reason) == (503, True)
 
 
+@pytest.mark.extended
 async def test_stop_of_a_failed_broker_does_not_count_as_clean(broker: RunningBroker) -> None:
     assert broker.broker is not None
     broker.disk.fail("sync", errno.EIO, name_suffix="journal")
@@ -241,6 +248,7 @@ async def test_stop_of_a_failed_broker_does_not_count_as_clean(broker: RunningBr
     await broker.start()
 
 
+@pytest.mark.extended
 async def test_broker_is_not_ready_before_what_it_recovered_is_durable(
     broker: RunningBroker,
 ) -> None:
@@ -263,12 +271,14 @@ async def test_broker_is_not_ready_before_what_it_recovered_is_durable(
 # --- Ready, healthy ------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_probes_say_that_a_started_broker_is_ready(broker: RunningBroker) -> None:
     assert await get(broker, "/healthz") == (200, "ok\n")
     assert await get(broker, "/readyz") == (200, "ok\n")
     assert await get(broker, "/syncedz") == (200, "ok\n")
 
 
+@pytest.mark.extended
 async def test_full_broker_is_ready_and_says_that_it_rejects_producers(
     broker: RunningBroker,
 ) -> None:
@@ -281,6 +291,7 @@ async def test_full_broker_is_ready_and_says_that_it_rejects_producers(
     assert "ottla_directory_has_failed" in (await get(broker, "/metrics"))[1]
 
 
+@pytest.mark.extended
 async def test_metrics_show_what_happened(broker: RunningBroker) -> None:
     await broker.append(batch(b"a", b"b"))
     await broker.fetch()
@@ -301,6 +312,7 @@ async def test_metrics_show_what_happened(broker: RunningBroker) -> None:
 # --- The stop ---------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_stop_answers_what_is_under_way_and_ends_the_streams(broker: RunningBroker) -> None:
     assert broker.broker is not None
     poll = asyncio.ensure_future(
@@ -333,6 +345,7 @@ async def test_stop_answers_what_is_under_way_and_ends_the_streams(broker: Runni
     assert [status for status, _ in ended] == [grpc.StatusCode.UNAVAILABLE] * 2
 
 
+@pytest.mark.extended
 async def test_start_that_is_given_up_leaves_the_directory_free(broker: RunningBroker) -> None:
     await broker.stop()
     starting = asyncio.ensure_future(another(broker).start())
@@ -346,6 +359,7 @@ async def test_start_that_is_given_up_leaves_the_directory_free(broker: RunningB
     await broker.start()
 
 
+@pytest.mark.extended
 async def test_broker_may_be_stopped_twice(broker: RunningBroker) -> None:
     assert broker.broker is not None
 

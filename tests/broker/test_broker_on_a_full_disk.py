@@ -52,6 +52,7 @@ async def broker():
     await running.end()
 
 
+@pytest.mark.extended
 async def test_first_group_ever_joins_and_commits_after_a_crash(broker):
     await broker.append(batch(b"order"))
     await broker.fill()
@@ -68,6 +69,7 @@ async def test_first_group_ever_joins_and_commits_after_a_crash(broker):
     assert await broker.rejects_producers()
 
 
+@pytest.mark.extended
 async def test_open_transaction_commits_and_its_producer_can_be_replaced(broker):
     async with Producer(transactional_id="till", **broker.address) as producer:
         await producer.begin_transaction()
@@ -121,6 +123,7 @@ async def test_scheduled_records_are_cancelled_and_delivered(broker):
         await until(is_delivered)
 
 
+@pytest.mark.extended
 async def test_new_partitions_do_not_exhaust_the_reserve(broker):
     await broker.fill()
 

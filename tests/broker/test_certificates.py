@@ -74,6 +74,7 @@ async def test_end_is_in_the_log(ended: Broker, caplog: pytest.LogCaptureFixture
     await until(is_said)
 
 
+@pytest.mark.extended
 async def test_end_is_a_metric(ended: Broker) -> None:
     page = await get(ended, "/metrics")
 

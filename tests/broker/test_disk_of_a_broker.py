@@ -35,6 +35,7 @@ def system_calls_of_new_threads() -> Iterator[list[str]]:
         threading.setprofile(None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ephemeral", [False, True])
 async def test_what_is_acknowledged_was_synced_unless_the_broker_is_ephemeral(
     tmp_path: Path, *, ephemeral: bool

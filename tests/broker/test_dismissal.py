@@ -66,6 +66,7 @@ async def gets_metadata(client):
     return True
 
 
+@pytest.mark.extended
 async def test_kafka_clients_get_no_metadata_that_is_known_to_be_stale(dismissal, connect):
     earlier = await connect()
     assert await gets_metadata(earlier)
@@ -78,6 +79,7 @@ async def test_kafka_clients_get_no_metadata_that_is_known_to_be_stale(dismissal
     assert await gets_metadata(await connect())
 
 
+@pytest.mark.extended
 async def test_broker_that_may_be_the_last_disconnects_and_then_responds_late(dismissal, connect):
     earlier = await connect()
     assert await gets_metadata(earlier)
@@ -104,6 +106,7 @@ async def test_kafka_clients_return_only_after_both_stall_and_staleness(dismissa
     assert await gets_metadata(await connect())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("staleness", [KNOWN, PRESUMED], ids=["known", "presumed"])
 async def test_calls_that_need_current_leaders_end_and_others_go_on(running, dismissal, staleness):
     await running.append()

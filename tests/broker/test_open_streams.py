@@ -159,6 +159,7 @@ async def test_new_rule_denies_the_next_request(cluster, topic, append):
     assert await append(b"second") == DENIED
 
 
+@pytest.mark.extended
 async def test_new_quota_delays_the_next_requests(cluster, topic, append):
     entity, loop = QuotaEntity(topic_prefix=topic), asyncio.get_running_loop()
     await cluster.admin.alter_quotas(entity, {"producer_byte_rate": 10_000})
@@ -170,6 +171,7 @@ async def test_new_quota_delays_the_next_requests(cluster, topic, append):
     assert loop.time() - began_s > 0.25
 
 
+@pytest.mark.extended
 async def test_next_request_is_not_appended_by_a_former_leader(cluster, topic, append, request):
     await cluster.lead(topic, 1)
 

@@ -230,6 +230,7 @@ async def test_controller_balances_leaders_unless_that_is_disabled(*, balances: 
     assert ("leader balance" in names) == balances
 
 
+@pytest.mark.extended
 async def test_broker_assumes_no_longer_than_the_controller_that_it_is_a_member() -> None:
     parts = await put_together(**{"broker.session.timeout.ms": "4321"})
 
@@ -244,6 +245,7 @@ async def test_records_on_their_way_do_not_hold_up_the_quorum() -> None:
         assert control.quorum_channels is not control.channels
 
 
+@pytest.mark.extended
 async def test_without_a_listener_nothing_is_reported() -> None:
     # Parts that are tested alone may do without listeners; in a broker they must be set.
     parts = await put_together()

@@ -29,6 +29,7 @@ async def get(running, path):
     return int(response.split()[1]), response
 
 
+@pytest.mark.extended
 async def test_broker_fails_writes_and_reports_the_stall_until_the_disk_responds(running):
     waiting = await running.append()
     rejected = await running.append(partition=1)

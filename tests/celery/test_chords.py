@@ -94,6 +94,7 @@ def test_concurrent_members_send_one_body():
     assert {bodies_sent(seed, kills=False) for seed in range(200)} == {1}
 
 
+@pytest.mark.extended
 def test_body_is_neither_lost_nor_early_under_kills_and_duplicates():
     assert all(bodies_sent(seed, kills=True) for seed in range(500))
 
@@ -161,6 +162,7 @@ def test_task_that_is_added_twice_after_a_tally_is_awaited_once():
     assert len(chord.join(member(20))) == 21
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("grows", [False, True])
 def test_reads_are_linear_in_the_size_also_with_duplicates_and_added_tasks(grows):
     store, size = MemoryStore(), 1000

@@ -96,6 +96,7 @@ WAYS = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "way", [it if it == "purge" else pytest.param(it, marks=pytest.mark.slow) for it in WAYS]
 )

@@ -63,6 +63,7 @@ def test_backend_has_the_options_of_the_broker_unless_it_has_its_own():
     assert [options[name] for name in names] == ["b:1,c:7092", "u", "ca.pem", "y", 7]
 
 
+@pytest.mark.extended
 def test_state_never_goes_back_and_the_first_success_is_final(site):
     backend, seen = site.app.backend, []
     states = ["STARTED", "RETRY", "FAILURE", "STARTED", "SUCCESS", "FAILURE", "SUCCESS"]
@@ -105,6 +106,7 @@ def backend_with(site, expires):
     return app.backend
 
 
+@pytest.mark.extended
 def test_retention_grows_with_the_expiry_and_never_shrinks(site):
     seen = []
     for expires in (60, 30 * DAY_S, 8 * DAY_S, None, 9 * DAY_S):
@@ -196,6 +198,7 @@ class StoreOn(ResultStore):
         return asyncio.run(work(self.keys))
 
 
+@pytest.mark.extended
 def test_sender_gets_a_result_that_expired_before_it_asked(site):
     site.app.conf.result_expires = 0.001
     result = site.send("echo")

@@ -52,6 +52,7 @@ def test_there_is_no_default_archive_that_other_machines_could_not_read(tmp_path
     assert of_one_broker(f"controller.quorum.{key}", value, data=tmp_path) == {}
 
 
+@pytest.mark.extended
 def test_the_flag_is_remembered_within_a_configured_data_directory(tmp_path):
     of_one_broker("log.dir", str(tmp_path / "volume"), flag=str(tmp_path / "store"))
     (tmp_path / "other").mkdir()
@@ -76,6 +77,7 @@ def test_the_flag_archives_all_topics_and_later_runs_remember_it(tmp_path):
     assert "1.1 GB or 1 h per partition; records expire after 7 d" in archive_line(later.common)
 
 
+@pytest.mark.extended
 def test_an_archive_within_the_data_directory_moves_with_it(tmp_path):
     planned(tmp_path / "data", str(tmp_path / "data" / "old"))
     moved = (tmp_path / "data").rename(tmp_path / "moved")
@@ -83,6 +85,7 @@ def test_an_archive_within_the_data_directory_moves_with_it(tmp_path):
     assert planned(moved).brokers[0].settings["archive.location"] == str(moved / "old")
 
 
+@pytest.mark.extended
 def test_a_store_that_cannot_be_written_is_rejected_and_not_remembered(tmp_path):
     (tmp_path / "file").touch()
 
@@ -118,6 +121,7 @@ def test_a_new_location_is_rejected_while_the_old_one_cannot_be_read(tmp_path, r
     assert planned(tmp_path, str(tmp_path / "large")).brokers
 
 
+@pytest.mark.extended
 def test_a_new_location_is_rejected_until_it_has_the_clusters_archive(tmp_path):
     store_cluster_id(tmp_path)
     (tmp_path / "archive" / "shop-1").mkdir(parents=True)

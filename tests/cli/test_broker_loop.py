@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 PROGRAM = """
 import asyncio, sys, time
 import grpc, uvloop
@@ -46,6 +48,7 @@ uvloop.run(main(), loop_factory=BrokerLoop)
 """
 
 
+@pytest.mark.extended
 def test_round_trip_takes_few_iterations_of_a_busy_loop():
     longest = int(subprocess.check_output([sys.executable, "-c", PROGRAM], timeout=50))
 

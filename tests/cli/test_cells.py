@@ -114,6 +114,7 @@ COLUMNS = {
 ROW = avro(**{name: kind for name, (kind, _) in COLUMNS.items()})
 
 
+@pytest.mark.extended
 @given(st.fixed_dictionaries({name: values for name, (_, values) in COLUMNS.items()}))
 def test_row_that_python_writes_is_what_the_avro_library_reads(row):
     writer = csv.DictWriter(file := io.StringIO(), list(COLUMNS))

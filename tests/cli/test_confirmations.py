@@ -24,6 +24,7 @@ async def script(capfd):
         yield Script(cluster, capfd)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "stake"),
     [
@@ -94,6 +95,7 @@ async def test_removing_a_setting_is_judged_by_the_brokers_file(script, setting,
     assert "(5 d) permanently deletes 1 record of topic web" in await script.stopped(removal)
 
 
+@pytest.mark.extended
 async def test_default_of_all_brokers_spares_a_broker_with_its_own(script):
     await script.run("cluster config set log.retention.ms=30d --broker 0")
 
@@ -108,6 +110,7 @@ async def test_records_that_were_kept_forever_need_a_yes_to_expire(script):
     assert "lets 3 records of topic web expire" in printed
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "command",
     [
@@ -173,6 +176,7 @@ async def test_stake_of_reprocessing_names_a_time_after_the_year_9999(script):
     assert f"the results from {2**63 - 1} ms on" in printed
 
 
+@pytest.mark.extended
 async def test_open_transaction_needs_a_yes_to_be_aborted(script):
     producer = await script.cluster.producer(transactional_id="pay")
     await producer.begin_transaction()
@@ -183,6 +187,7 @@ async def test_open_transaction_needs_a_yes_to_be_aborted(script):
     await producer.commit_transaction()
 
 
+@pytest.mark.extended
 async def test_default_that_may_delete_from_a_hidden_topic_needs_a_yes(capfd):
     world = World()
     async with world.stack:

@@ -89,6 +89,7 @@ def test_database_that_fails_the_check_gets_no_connector(worker, tmp_path, capsy
     assert (worker.configs, secrets_in(tmp_path)) == ({}, [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("invalid", "kept"), [("", "second"), ("no such user", "first")])
 def test_replace_keeps_only_the_password_in_use(worker, tmp_path, invalid, kept):
     connect("add", "shop", "--from", "postgres://ann:first@127.0.0.1/store")
@@ -99,6 +100,7 @@ def test_replace_keeps_only_the_password_in_use(worker, tmp_path, invalid, kept)
     assert (secrets_in(tmp_path), worker.states["shop"]) == ([kept], "RUNNING")
 
 
+@pytest.mark.extended
 def test_replace_does_not_report_the_old_failure(worker):
     connect("add", "shop", "--from", ADDRESS)
     worker.fail("shop", "a.B: record too large")

@@ -27,6 +27,7 @@ def connect(worker, tmp_path):
     return run
 
 
+@pytest.mark.extended
 def test_loader_of_a_connector_reads_its_tables_and_refers_to_a_stored_password(worker, connect):
     connect("add", "shop", "--from", SOURCE, "--to", DESTINATION)
 
@@ -43,10 +44,12 @@ def test_source_is_not_added_if_the_destination_has_a_problem(worker, connect):
     assert worker.configs == {}
 
 
+@pytest.mark.extended
 def test_database_is_not_loaded_into_itself(worker, connect):
     assert "copied again" in connect("add", "shop", "--from", SOURCE, "--to", SOURCE, status=1)
     assert worker.configs == {}
 
 
+@pytest.mark.extended
 def test_loader_needs_a_connector_or_topics(connect):
     assert "--connector NAME or --topic" in connect("load", "x", "--to", DESTINATION, status=2)

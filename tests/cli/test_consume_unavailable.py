@@ -44,6 +44,7 @@ async def test_other_partitions_are_printed_before_the_command_fails(cluster, st
     assert sorted(printed) == [0, 0, 2, 2]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("options", [{}, {"follow": True, "records_max": 6, "start_within_s": 0}])
 async def test_partition_is_printed_when_it_gets_a_new_leader(cluster, options):
     printed = []

@@ -2,12 +2,15 @@
 
 import asyncio
 
+import pytest
+
 from ottla.cli.main import run
 from ottla.client.admin.queue_creation import own_configs
 from ottla.model.administration import ConfigResource
 from tests.tools.backup.world import World
 
 
+@pytest.mark.extended
 async def test_alter_sets_valid_settings_and_rejects_others(capfd):
     async def alter(*words):
         words = ["group", "alter", "billing", *words, "--bootstrap", cluster.address]

@@ -169,6 +169,7 @@ async def test_partition_that_cannot_be_meant_is_refused(
 # --- What a reset would do ------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("goal", "new"),
     [
@@ -203,6 +204,7 @@ async def test_what_was_never_committed_cannot_be_shifted_back(cluster: FakeClus
             await plan(admin, "mine", ["web"], Shift(-1))
 
 
+@pytest.mark.extended
 async def test_lag_of_a_group_is_what_it_has_not_committed(trio: FakeCluster) -> None:  # noqa: F811
     await fill(trio, 10)
     async with Admin(trio.bootstrap) as admin:
@@ -242,6 +244,7 @@ async def test_lag_does_not_count_records_that_are_gone(cluster: FakeCluster) ->
         assert await group_rows(admin) == [("mine", "Empty", 1, 3)]
 
 
+@pytest.mark.extended
 async def test_group_that_reads_and_never_commits_has_everything_before_it(
     cluster: FakeCluster,  # noqa: F811
 ) -> None:

@@ -45,6 +45,7 @@ async def test_old_records_are_imported_without_a_change_of_the_retention(script
     assert len(await script.cluster.values("target")) == 2
 
 
+@pytest.mark.extended
 @pytest.mark.integration
 async def test_file_that_exceeds_the_size_of_an_existing_topic_is_not_sent(script, tmp_path):
     await script.cluster.create("small", retention_bytes="1000")
@@ -73,6 +74,7 @@ async def test_restored_topic_keeps_old_records_and_has_its_offsets(script, back
     assert (await script.admin.group_offsets("billing"))[WEB].offset == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("option", ["--as copy", "--no-offsets"])
 async def test_offsets_are_left_out_under_another_name_or_on_request(script, backups, option):
     await script.admin.alter_group_offsets("billing", {TopicPartition("recent", 0): 1})

@@ -26,6 +26,7 @@ async def impatient(cluster):
         yield admin
 
 
+@pytest.mark.extended
 async def test_list_waits_until_a_moving_coordinator_has_arrived(cluster):
     cluster.groups.leaderless_shards, cluster.groups.coordinator = 0, -1
     asyncio.get_running_loop().call_later(0.1, setattr, cluster.groups, "coordinator", 1)
@@ -34,11 +35,13 @@ async def test_list_waits_until_a_moving_coordinator_has_arrived(cluster):
         assert [each.group_id for each in await admin.list_groups()] == ["billing"]
 
 
+@pytest.mark.extended
 async def test_list_fails_if_a_partition_stays_without_a_coordinator(impatient):
     with pytest.raises(CoordinatorNotAvailableError, match="partition 1 of __consumer_offsets"):
         await impatient.list_groups()
 
 
+@pytest.mark.extended
 async def test_caller_can_take_the_rest_of_a_list_with_the_error(impatient):
     gaps = []
 
@@ -47,6 +50,7 @@ async def test_caller_can_take_the_rest_of_a_list_with_the_error(impatient):
     assert (len(listed), len(gaps)) == (1, 1)
 
 
+@pytest.mark.extended
 async def test_readers_of_a_queue_are_not_taken_from_an_incomplete_list(impatient):
     with pytest.raises(CoordinatorNotAvailableError):
         await other_readers(impatient, "jobs", ["web"])

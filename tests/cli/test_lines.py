@@ -59,6 +59,7 @@ def test_chunks_cut_anywhere_give_the_same_lines(chunks: list[bytes]) -> None:
     assert len(lines) == whole.count(b"\n") + (not whole.endswith(b"\n") and whole != b"")
 
 
+@pytest.mark.extended
 def test_line_without_an_end_cannot_grow_for_ever() -> None:
     splitter = RawLines()
     splitter.split(b"x" * LINE_BYTES_MAX)
@@ -166,6 +167,7 @@ async def test_file_is_read_to_its_end(tmp_path: Path) -> None:
         assert await read_all(file.fileno()) == [b"a\r", b"", b"\x00\xff", b"last"]
 
 
+@pytest.mark.extended
 async def test_large_file_is_read_whole(tmp_path: Path) -> None:
     path = tmp_path / "lines"
     lines = [b"%d" % number for number in range(200_000)]

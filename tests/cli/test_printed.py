@@ -52,6 +52,7 @@ def consume(cluster, *, write=values_writer, records_max=None, **conditions):
     return _Reader(wanted).run(Connection(bootstrap=cluster.bootstrap))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "condition", [{"key": "job"}, {"text": "job"}, {"header": "kind=job"}, {"field": "kind=job"}]
 )
@@ -87,6 +88,7 @@ async def test_ctrl_c_commits_up_to_the_last_printed_record(cluster):
     assert await committed(cluster) == {WEB_0: 7}
 
 
+@pytest.mark.extended
 async def test_records_that_could_not_be_written_are_not_committed(cluster):
     def full_disk(records, decodings):
         raise CommandError("no space left")
@@ -107,6 +109,7 @@ def pipe_output():
     return read_end
 
 
+@pytest.mark.extended
 async def test_max_commits_what_the_reader_of_a_pipe_has_taken(cluster, capfd):
     await fill(cluster)
     with io.FileIO(pipe_output()) as pipe:
@@ -128,6 +131,7 @@ async def test_max_commits_nothing_if_the_reader_of_a_pipe_exits_early(cluster, 
     assert await committed(cluster) == {WEB_0: 0}
 
 
+@pytest.mark.extended
 async def test_interrupt_commits_nothing_that_went_into_a_pipe(cluster, capfd):
     await fill(cluster)
     with io.FileIO(pipe_output()) as pipe:

@@ -24,6 +24,7 @@ def encode(**changes: object) -> str:
     return encode_record(**(fields | changes))  # type: ignore[arg-type]  # one dict for all types
 
 
+@pytest.mark.extended
 @given(key=content, value=content, headers=st.lists(st.tuples(st.text(max_size=9), content)))
 def test_any_bytes_come_back(
     key: bytes | None, value: bytes | None, headers: list[tuple[str, bytes | None]]

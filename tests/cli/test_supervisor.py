@@ -191,6 +191,7 @@ async def test_child_that_dies_is_said_and_started_again() -> None:
         assert await task == 0
 
 
+@pytest.mark.extended
 async def test_child_that_dies_again_and_again_is_given_longer_and_longer_pauses() -> None:
     world = World("ready(); tell('ottla: no luck'); time.sleep(0.02); sys.exit(3)")
     async with running(world):
@@ -199,6 +200,7 @@ async def test_child_that_dies_again_and_again_is_given_longer_and_longer_pauses
     assert set(world.said) == {"child-0 exited with status 3 (no luck); restarting it"}
 
 
+@pytest.mark.extended
 async def test_child_that_ran_for_long_is_started_again_at_once() -> None:
     # Pauses that doubled each time would add up to more than is waited here.
     world = World("ready(); sys.exit(1)", steady_s=0)
@@ -218,6 +220,7 @@ async def test_child_that_dies_stays_down_without_restarts() -> None:
     assert world.said[-1] == "child-1 was killed by SIGKILL; it stays down"
 
 
+@pytest.mark.extended
 async def test_stop_does_not_wait_for_the_pause_before_a_new_start() -> None:
     world = World("ready(); sys.exit(1)")
     async with running(world) as task:
@@ -251,6 +254,7 @@ async def test_what_is_no_ready_line_is_passed_over() -> None:
 # --- Who is left behind ---------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's pidfd_open")
 def test_supervisor_that_is_killed_leaves_no_child_behind(tmp_path: Path) -> None:
     script = f"""

@@ -97,6 +97,7 @@ def test_aborted_transaction_fences_its_producer(connection, producer, served, c
         producer.commit_transaction()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("options", "output"), [({}, b""), ({"read_uncommitted": True}, b"x\n")])
 def test_consume_prints_an_open_transaction_only_on_request(
     connection, producer, capfdbinary, options, output

@@ -18,6 +18,7 @@ def token(number: int, *, seconds: float) -> str:
     return f"header.{base64.urlsafe_b64encode(claims).decode().rstrip('=')}.signature"
 
 
+@pytest.mark.extended
 async def test_next_token_is_there_before_one_ends() -> None:
     given = [token(1, seconds=0.5), token(2, seconds=600)]
     authorization = TokenAuthorization(iter(list(given)).__next__)

@@ -70,6 +70,7 @@ def test_one_long_silence_suffices_but_not_a_timeout_that_the_broker_sent(error,
     assert Paths().failed(LEADER, error, took_ms=SILENCE_MS) is needs_report
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_controller", [True, False], ids=["healthy", "last broker"])
 async def test_producer_blames_its_path_only_if_the_cluster_could_have_fenced(trio, has_controller):
     trio.has_controller = has_controller
@@ -84,6 +85,7 @@ async def test_producer_blames_its_path_only_if_the_cluster_could_have_fenced(tr
     assert (hint in str(raised.value)) is has_controller
 
 
+@pytest.mark.extended
 async def test_lookup_of_offsets_blames_the_path(trio):
     trio.has_controller = True
     await trio.brokers[0].stop()
@@ -102,6 +104,7 @@ def tunnelled(cluster):
         yield cluster
 
 
+@pytest.mark.extended
 async def test_lookup_through_a_tunnel_to_one_broker_blames_the_advertised_address(tunnelled):
     options = {"bootstrap_servers": tunnelled.bootstrap, "request_timeout_ms": 2_500, **QUICK}
     async with Consumer(**options) as consumer:
@@ -109,6 +112,7 @@ async def test_lookup_through_a_tunnel_to_one_broker_blames_the_advertised_addre
             await consumer.end_offsets([TopicPartition("web", 0)])
 
 
+@pytest.mark.extended
 async def test_read_by_key_through_a_tunnel_does_not_advise_starting_brokers(tunnelled):
     async with Keys("web", tunnelled.bootstrap, request_timeout_ms=2_500, **QUICK) as keys:
         with pytest.raises(UNREACHED, match="advertised addresses") as raised:

@@ -20,6 +20,7 @@ def test_importing_the_package_imports_neither_grpc_nor_protobuf() -> None:
     assert ended.stdout.strip() == "[]"
 
 
+@pytest.mark.extended
 def test_importing_the_clients_loads_no_grpc_and_builds_no_conversion() -> None:
     script = (
         "import sys, ottla.client.blocking; from ottla.common.grpc.mapping import conversion_of;"

@@ -65,6 +65,7 @@ async def acknowledged(handle: RecordHandle) -> int:
 # --- Producing ----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_producer_whose_leader_dies_waits_for_the_next_one_and_no_longer(
     trio: FakeCluster, producer: Producer
 ) -> None:
@@ -77,6 +78,7 @@ async def test_producer_whose_leader_dies_waits_for_the_next_one_and_no_longer(
     assert await acknowledged(handle) == 1
 
 
+@pytest.mark.extended
 async def test_producer_that_is_sent_away_goes_where_the_leader_is(
     trio: FakeCluster, producer: Producer
 ) -> None:
@@ -89,6 +91,7 @@ async def test_producer_that_is_sent_away_goes_where_the_leader_is(
     assert await acknowledged(handle) == 1
 
 
+@pytest.mark.extended
 async def test_producer_leaves_a_leader_that_hangs_once_there_is_another(
     trio: FakeCluster, producer: Producer
 ) -> None:
@@ -102,6 +105,7 @@ async def test_producer_leaves_a_leader_that_hangs_once_there_is_another(
     trio.brokers[0].wake()
 
 
+@pytest.mark.extended
 async def test_what_an_old_leader_appended_before_it_hung_is_recognised_by_the_new_one(
     trio: FakeCluster, producer: Producer
 ) -> None:
@@ -158,6 +162,7 @@ async def test_partitions_that_stay_are_not_disturbed_by_one_that_leaves(
     assert trio.topics["web"][1].duplicates == 0
 
 
+@pytest.mark.extended
 async def test_hung_leader_is_left_even_if_it_is_the_one_that_is_watched(
     trio: FakeCluster,
 ) -> None:
@@ -175,6 +180,7 @@ async def test_hung_leader_is_left_even_if_it_is_the_one_that_is_watched(
         trio.brokers[watched - 1].wake()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("code", LATE_ERRORS)
 @pytest.mark.parametrize("fault", [Refusal, LateError])
 async def test_error_that_passes_is_tried_again_until_it_has(
@@ -209,6 +215,7 @@ async def test_loss_of_acknowledged_records_is_reported_once_and_then_sending_go
 # --- Consuming ----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_consumer_leaves_a_leader_that_hangs_once_there_is_another(
     trio: FakeCluster,
 ) -> None:
@@ -227,6 +234,7 @@ async def test_consumer_leaves_a_leader_that_hangs_once_there_is_another(
         trio.brokers[hung - 1].wake()
 
 
+@pytest.mark.extended
 async def test_consumer_whose_leader_dies_waits_for_the_next_one_and_no_longer(
     trio: FakeCluster,
 ) -> None:
@@ -268,6 +276,7 @@ async def at_ten(cluster: FakeCluster, consumer: Consumer) -> None:
     assert len(await take(consumer, 10)) == 10
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("replace", [0, 2, 4, 9], ids=lambda count: f"{count} others")
 async def test_loss_of_records_that_were_read_is_a_typed_error(
     trio: FakeCluster, replace: int
@@ -297,6 +306,7 @@ async def test_reset_policy_decides_after_a_loss_that_the_leader_cannot_locate(
         ]
 
 
+@pytest.mark.extended
 async def test_new_leader_that_has_everything_is_read_on_without_a_gap(
     trio: FakeCluster,
 ) -> None:

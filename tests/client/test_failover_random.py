@@ -13,6 +13,7 @@ from tests.support.seeds import seeds
 RECORDS = 120
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(100, quick=4))
 async def test_history_is_whole_after_any_failures(trio: FakeCluster, seed: int) -> None:
     world = FailureWorld(trio, seed)

@@ -117,6 +117,7 @@ async def test_consumer_raises_instead_of_reading_another_cluster(tunnelled):
             await consumer.getone()
 
 
+@pytest.mark.extended
 async def test_connection_that_is_reestablished_to_another_cluster_is_not_used(
     admin_of, trio, other
 ):
@@ -131,6 +132,7 @@ async def test_connection_that_is_reestablished_to_another_cluster_is_not_used(
     assert (raised.value.retriable, other.calls["GetMetadata"]) == (True, 0)
 
 
+@pytest.mark.extended
 async def test_address_that_leads_to_its_cluster_again_is_used(admin_of, trio, other):
     broker = trio.brokers[1]
     async with admin_of(trio.bootstrap) as admin:
@@ -160,6 +162,7 @@ async def test_admin_continues_in_a_cluster_that_is_recreated(admin_of, cluster,
     assert "new" in other.topics
 
 
+@pytest.mark.extended
 async def test_producer_continues_in_a_cluster_that_is_recreated(cluster, other):
     async with Producer(cluster.bootstrap, **QUICK) as producer:
         await producer.send_and_wait("web", b"before")
@@ -170,6 +173,7 @@ async def test_producer_continues_in_a_cluster_that_is_recreated(cluster, other)
     assert other.partition("web", 0).log_end_offset == 1
 
 
+@pytest.mark.extended
 async def test_bootstrap_address_does_not_replace_a_cluster_that_responds(admin_of, trio, other):
     async with admin_of(str(address_of(trio.brokers[0]))) as admin:
         await take_over(other, trio.brokers[0])

@@ -103,6 +103,7 @@ def values(records):
     return [each and each.value for each in records]
 
 
+@pytest.mark.extended
 async def test_conflict_names_the_key_and_its_offset(keys, key):
     written = await keys.append(key, ["a", "b"], if_offset=ABSENT)
 
@@ -185,6 +186,7 @@ async def test_keys_of_different_partitions_are_rejected(keys):
         await keys.append_many(records)
 
 
+@pytest.mark.extended
 async def test_typed_key_finds_the_record_of_a_producer(cluster):
     async with Producer(cluster.address) as producer:
         await producer.send_and_wait(TOPIC, Order(8), key={"id": 7})
@@ -230,6 +232,7 @@ async def test_mistake_is_rejected_with_its_remedy(keys, mistake, error, text):
         await mistake(keys)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("configs", "error", "text"),
     [
@@ -246,6 +249,7 @@ async def test_unsuitable_topic_is_rejected(cluster, key, configs, error, text):
             await keys.history("k")
 
 
+@pytest.mark.extended
 async def test_offset_of_a_deleted_topic_does_not_match_in_its_successor(cluster):
     await cluster.create("again")
     async with Keys("again", cluster.address) as keys:
@@ -306,6 +310,7 @@ async def test_append_whose_response_is_lost_is_written_once(cluster, key):
         assert [each.offset for each in await keys.history(key)] == [written.offset]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("index", "error"), [(0, ConflictError), (1, OutcomeUnknownError)])
 async def test_rejected_creation_is_unknown_only_after_a_lost_attempt(
     cluster, keys, key, index, error
@@ -339,6 +344,7 @@ async def test_cancelled_wait_ends_at_the_broker(keys, key):
 # --- The blocking client ---
 
 
+@pytest.mark.extended
 async def test_threads_that_share_a_client_lose_no_update(cluster, key):
     keys = blocking.Keys(TOPIC, cluster.address, value_type=int)
 
@@ -467,6 +473,7 @@ async def listed(cluster):
         yield keys
 
 
+@pytest.mark.extended
 async def test_pages_are_filled_from_all_partitions(listed):
     first = await listed.list_keys(limit=15)
     rest = await listed.list_keys(cursor=first.cursor)
@@ -493,6 +500,7 @@ async def test_cursor_is_valid_only_unchanged_and_for_its_topic(keys, listed):
         await listed.list_keys(cursor=cursor[:-1])
 
 
+@pytest.mark.extended
 async def test_existing_topic_gets_an_index_and_then_compaction(cluster):
     await cluster.create("later", configs={})
     async with Producer(cluster.address) as producer:

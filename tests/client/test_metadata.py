@@ -101,6 +101,7 @@ async def test_brokers_are_asked_in_turn_so_that_none_misleads_for_long(
     assert all(trio.calls[f"DescribeCluster of {number}"] >= 1 for number in (1, 2, 3))
 
 
+@pytest.mark.extended
 async def test_refreshing_survives_brokers_that_are_down(trio: FakeCluster, known: Known) -> None:
     await known.cache.topic("web", timeout_ms=10_000)
     await trio.stop()
@@ -112,6 +113,7 @@ async def test_refreshing_survives_brokers_that_are_down(trio: FakeCluster, know
     await until(lambda: known.updates > updates)
 
 
+@pytest.mark.extended
 async def test_broker_that_keeps_misleading_is_not_asked_without_pause(trio: FakeCluster) -> None:
     known = Known(settings(trio, retry_backoff_ms=20, retry_backoff_max_ms=20))
     await known.cache.connect()
@@ -130,6 +132,7 @@ async def test_broker_that_keeps_misleading_is_not_asked_without_pause(trio: Fak
     await known.connections.close()
 
 
+@pytest.mark.extended
 async def test_topic_that_does_not_exist_is_forgotten_again(known: Known) -> None:
     with pytest.raises(UnknownTopicOrPartitionError, match="'nowhere' does not exist"):
         await known.cache.topic("nowhere", timeout_ms=1_000)
@@ -162,6 +165,7 @@ async def test_reason_why_a_partition_has_no_leader_is_reported(
     assert "no partition 3" in str(snapshot.why_no_leader(TopicPartition("web", 3)))
 
 
+@pytest.mark.extended
 async def test_hanging_broker_leaves_time_for_the_others(trio: FakeCluster) -> None:
     for broker in trio.brokers[1:]:
         broker.hang()
@@ -175,6 +179,7 @@ async def test_hanging_broker_leaves_time_for_the_others(trio: FakeCluster) -> N
     await known.connections.close()
 
 
+@pytest.mark.extended
 async def test_slow_broker_is_heard_after_the_others_have_been_asked(trio: FakeCluster) -> None:
     for broker in trio.brokers:
         broker.hang()
@@ -206,6 +211,7 @@ def leader(known: Known) -> PartitionLeader | None:
     return known.cache.snapshot.leader_of(TopicPartition("web", 0))
 
 
+@pytest.mark.extended
 async def test_leader_that_moves_is_known_without_asking(trio: FakeCluster, known: Known) -> None:
     await watching(trio, known)
     calls = trio.calls["GetMetadata"]
@@ -279,6 +285,7 @@ async def test_new_topic_joins_the_watch(trio: FakeCluster, known: Known) -> Non
     await until(lambda: known.cache.snapshot.leader_of(TopicPartition("app", 0)) == moved)
 
 
+@pytest.mark.extended
 async def test_brokers_are_asked_until_they_can_be_watched_again(
     trio: FakeCluster, known: Known
 ) -> None:

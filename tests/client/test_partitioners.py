@@ -36,6 +36,7 @@ def test_murmur2_agrees_with_an_independent_implementation(key: bytes) -> None:
     assert murmur2(key) == murmur2_of_aiokafka(key)
 
 
+@pytest.mark.extended
 @given(st.binary(max_size=300), st.integers(1, 1000))
 def test_key_goes_to_its_hash_without_the_sign_modulo_the_partitions(
     key: bytes, partitions: int

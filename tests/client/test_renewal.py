@@ -82,6 +82,7 @@ async def link(request, files):
     await cluster.stop()
 
 
+@pytest.mark.extended
 async def test_new_connection_has_the_new_certificate_and_trusts_the_new_ca(link, files):
     files.issue()
     await link.restart()
@@ -89,6 +90,7 @@ async def test_new_connection_has_the_new_certificate_and_trusts_the_new_ca(link
     assert await link.call()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", ["ca", "certificate", "key"])
 async def test_half_written_file_leaves_the_old_credentials_until_it_is_whole(link, files, name):
     file = getattr(files, name)
@@ -114,6 +116,7 @@ async def test_renewal_leaves_an_open_stream_alone(link, files):
     watch.cancel()
 
 
+@pytest.mark.extended
 async def test_failed_connection_names_the_expired_certificate(link, files):
     files.issue(days=-1)
     await link.restart()

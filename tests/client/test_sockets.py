@@ -69,6 +69,7 @@ def on_signal():
     signal.signal(signal.SIGUSR1, before)
 
 
+@pytest.mark.extended
 async def test_threads_share_one_producer_and_each_gets_its_own_offset(cluster, connect):
     client = connect(cluster)
 
@@ -91,6 +92,7 @@ async def test_status_has_the_error_class_of_the_broker(cluster, connect):
         await send(connect(cluster))
 
 
+@pytest.mark.extended
 async def test_record_beyond_the_flow_control_windows_travels_both_ways(cluster, connect):
     cluster.partition("web", 0).max_message_bytes = 7 << 20
     client, value = connect(cluster), os.urandom(6 << 20)

@@ -72,6 +72,7 @@ async def test_records_travel_over_tls(secure: FakeCluster, authority: Authority
         assert (await consumer.getone()).value == b"x"
 
 
+@pytest.mark.extended
 async def test_broker_of_an_authority_that_is_not_trusted_is_not_talked_to(
     secure: FakeCluster, tmp_path: Path
 ) -> None:

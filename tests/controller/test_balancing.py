@@ -37,6 +37,7 @@ def separate_servers(count, *, new=0):
 # --- Each topic ---
 
 
+@pytest.mark.extended
 @seeds
 @growth
 def test_every_topic_has_even_replicas_and_leaders(seed, kind):
@@ -77,6 +78,7 @@ def test_new_topic_is_even_without_a_rebalance(seed):
 # --- Bytes ---
 
 
+@pytest.mark.extended
 @seeds
 @growth
 def test_no_broker_exceeds_the_mean_bytes_by_more_than_a_partition(seed, kind):
@@ -130,6 +132,7 @@ def test_small_partitions_do_not_flee_from_a_huge_one():
 # --- Totals ---
 
 
+@pytest.mark.extended
 @seeds
 def test_totals_are_even_if_bytes_do_not_matter(seed):
     cluster = grown(seed, sized=False)
@@ -152,6 +155,7 @@ def test_idle_topics_of_one_partition_are_spread_by_number():
 # --- Few moves ---
 
 
+@pytest.mark.extended
 @seeds
 @growth
 def test_no_broker_gives_away_and_receives_the_same_topic(seed, kind):
@@ -164,6 +168,7 @@ def test_no_broker_gives_away_and_receives_the_same_topic(seed, kind):
     assert copies == sum((cluster.held(t) - before.held(t)).total() for t in cluster.topics())
 
 
+@pytest.mark.extended
 @seeds
 def test_filling_copies_only_to_the_new_brokers(seed):
     cluster = grown(seed)
@@ -180,6 +185,7 @@ def test_filling_keeps_the_leaders_of_topics_that_do_not_move():
     assert {move.topic_partition.topic for move in cluster.plan(FILL, 3)} == {"web"}
 
 
+@pytest.mark.extended
 @seeds
 @pytest.mark.parametrize("generate", [grown, scrambled])
 def test_second_rebalance_moves_nothing_also_after_some_growth(seed, generate):
@@ -195,6 +201,7 @@ def test_second_rebalance_moves_nothing_also_after_some_growth(seed, generate):
 # --- Racks ---
 
 
+@pytest.mark.extended
 @seeds
 def test_rebalance_puts_every_partition_into_as_many_racks_as_possible(seed):
     cluster = scrambled(seed)
@@ -205,6 +212,7 @@ def test_rebalance_puts_every_partition_into_as_many_racks_as_possible(seed):
     assert cluster.racks_in_use() == {n: min(racks, len(on)) for n, on in cluster.replicas.items()}
 
 
+@pytest.mark.extended
 @seeds
 def test_filling_never_reduces_the_spread_over_racks(seed):
     cluster = scrambled(seed)

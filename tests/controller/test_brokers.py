@@ -198,6 +198,7 @@ def test_registration_at_the_edge_of_the_possible_is_accepted(field: str, value:
     assert len(metadata.machine.image.brokers) == 1
 
 
+@pytest.mark.extended
 def test_cluster_takes_a_bounded_number_of_brokers() -> None:
     metadata = Metadata()
     for broker in range(BROKERS_MAX):

@@ -149,6 +149,7 @@ def test_other_short_delays_demote_nobody(delays, every_ms):
     assert cluster.changes == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("chance_of_delay", [0.01, 0.03, 0.1])
 def test_disks_that_all_have_short_delays_at_random_demote_nobody(chance_of_delay):
     cluster, chance = Cluster(), random.Random(1)
@@ -360,6 +361,7 @@ def test_a_fenced_broker_does_not_return():
     assert cluster.reports({2: SILENT}, 60_000) == {2}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("healthy_ms", "factor"), [(60_000, 2), (RELAPSE_WITHIN_MS + 60_000, 1)])
 def test_the_probation_doubles_after_a_relapse(healthy_ms, factor):
     cluster = Cluster()

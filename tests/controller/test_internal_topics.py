@@ -73,6 +73,7 @@ def test_third_broker_may_join_while_the_second_is_copying():
     assert factors(metadata) == {3}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("min_insync", "expected"), [("1", 2), ("2", 1)])
 def test_second_broker_gets_a_replica_unless_writes_would_need_both(min_insync, expected):
     metadata = founded(settings={MIN_INSYNC: min_insync})
@@ -83,6 +84,7 @@ def test_second_broker_gets_a_replica_unless_writes_would_need_both(min_insync, 
     assert factors(metadata) == {3}
 
 
+@pytest.mark.extended
 def test_replicas_wait_for_a_broker_that_has_registered_but_is_down():
     metadata = founded()
     metadata.register(2)
@@ -95,6 +97,7 @@ def test_replicas_wait_for_a_broker_that_has_registered_but_is_down():
     assert factors(metadata) == {3}
 
 
+@pytest.mark.extended
 def test_new_replicas_are_in_other_racks():
     metadata = founded()
     for broker, rack in ((2, "b"), (3, "b"), (4, "c")):
@@ -161,6 +164,7 @@ def test_topic_whose_creator_saw_too_few_brokers_gets_the_other_replicas():
     assert (factors(metadata), factors(metadata, TRANSACTION_STATE)) == ({3}, {1})
 
 
+@pytest.mark.extended
 def test_cluster_that_grew_without_storing_goals_catches_up_after_its_upgrade():
     metadata = founded(of_first_version=True)
     metadata.start(2)
@@ -173,6 +177,7 @@ def test_cluster_that_grew_without_storing_goals_catches_up_after_its_upgrade():
     assert factors(metadata) == {3}
 
 
+@pytest.mark.extended
 def test_backup_that_is_restored_to_more_brokers_gets_replicas_when_they_start():
     metadata = founded()
     for broker in (2, 3):
@@ -187,6 +192,7 @@ def test_backup_that_is_restored_to_more_brokers_gets_replicas_when_they_start()
     assert factors(metadata) == {3}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("default", ["1", "2"])
 def test_lowered_min_insync_replicas_rises_to_the_default_after_the_last_copy(default):
     metadata = founded(settings={MIN_INSYNC: default})
@@ -200,6 +206,7 @@ def test_lowered_min_insync_replicas_rises_to_the_default_after_the_last_copy(de
     assert metadata.topic(TRANSACTION_STATE).configs[MIN_INSYNC] == default
 
 
+@pytest.mark.extended
 def test_brokers_that_joined_can_be_drained_again_and_undraining_restores_the_replicas():
     metadata = founded()
     join(metadata, 2, 3)

@@ -173,6 +173,7 @@ def test_cluster_without_a_broker_that_serves_is_refused() -> None:
         placed([broker(1, fenced=True)], 1, 1)
 
 
+@pytest.mark.extended
 @given(clusters, st.integers(1, 10), st.integers(0, 100), st.integers(0, 2**128))
 def test_every_goal_holds_in_every_cluster(
     brokers: list[BrokerImage], replication_factor: int, partitions: int, rotation: int
@@ -196,6 +197,7 @@ def test_every_goal_holds_in_every_cluster(
     assert max(leaders.values()) - min(leaders.values()) <= 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("racks", ["abb", "abc", "aaa", "abbb", "aabbb"])
 @pytest.mark.parametrize("fenced", [None, 1])
 def test_servers_with_several_brokers_get_one_replica_each_in_any_racks(racks, fenced):

@@ -106,6 +106,7 @@ def test_bad_entity_is_refused_and_the_others_are_not(bad: QuotaChanges) -> None
     assert quotas(metadata) == {APP: {P: 1.0}}
 
 
+@pytest.mark.extended
 def test_number_of_entities_is_bounded() -> None:
     metadata = Metadata()
     for first in range(0, QUOTA_ENTITIES_MAX, QUOTA_ENTITIES_PER_REQUEST_MAX):
@@ -130,6 +131,7 @@ def test_too_many_entities_at_a_time_are_refused() -> None:
         alter(Metadata(), *wanted)
 
 
+@pytest.mark.extended
 def test_replay_and_snapshot_give_the_same_quotas() -> None:
     metadata = Metadata()
     alter(

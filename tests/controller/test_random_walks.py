@@ -24,6 +24,8 @@ from ottla.model.replacing import replace
 from tests.controller.metadata import Metadata
 from tests.support.seeds import seeds
 
+pytestmark = pytest.mark.extended
+
 BROKERS = range(1, 6)
 STEPS = 150
 FAILURES = 0.2

@@ -73,6 +73,7 @@ def test_leader_of_new_topics_has_at_most_four_followers(servers):
     assert max(with_topics(cluster_of(servers)).followers().values()) <= 4
 
 
+@pytest.mark.extended
 @shapes(*UNEQUAL)
 def test_leaders_on_unequal_servers_have_few_followers(servers):
     assert mean(with_topics(cluster_of(servers)).followers().values()) <= 5
@@ -106,6 +107,7 @@ def test_failed_server_hands_its_partitions_to_all_others(count, brokers):
     assert set(map(len, successors.values())) == {count - 1}
 
 
+@pytest.mark.extended
 @shapes(*EQUAL, *UNEQUAL)
 def test_new_topics_are_not_reported_as_scattered_even_after_a_rebalance(servers):
     cluster = with_topics(cluster_of(servers), factors=(2, 3, 3))
@@ -118,6 +120,7 @@ def test_new_topics_are_not_reported_as_scattered_even_after_a_rebalance(servers
 # --- Clusters of earlier releases ---
 
 
+@pytest.mark.extended
 @shapes((12,), (2, 2, 2), (4, 4, 4), (3,) * 4, (4,) * 4, (4,) * 5, (4,) * 6, (8, 7, 2))
 def test_rebalance_regroups_scattered_replicas_once(servers):
     cluster = scattered(servers)
@@ -131,6 +134,7 @@ def test_rebalance_regroups_scattered_replicas_once(servers):
     assert cluster.plan(REBALANCE) == []
 
 
+@pytest.mark.extended
 @shapes((4, 4, 4), (4,) * 5)
 def test_regrouped_cluster_is_even(servers):
     cluster = scattered(servers)
@@ -159,6 +163,7 @@ def test_servers_with_one_broker_are_never_scattered():
 # --- Growing and shrinking ---
 
 
+@pytest.mark.extended
 @shapes((4, 4, 4), (8, 8, 8), (4,) * 4, (4,) * 5)
 def test_filling_the_further_brokers_of_each_server_keeps_followers_few(servers):
     cluster = cluster_of(servers)
@@ -172,6 +177,7 @@ def test_filling_the_further_brokers_of_each_server_keeps_followers_few(servers)
     assert not is_reported(cluster)
 
 
+@pytest.mark.extended
 @shapes((4,) * 4, (4,) * 5, (4,) * 10)
 def test_filling_a_new_server_keeps_followers_few(servers):
     cluster = cluster_of(servers)
@@ -182,6 +188,7 @@ def test_filling_a_new_server_keeps_followers_few(servers):
     assert mean(cluster.followers().values()) <= 6
 
 
+@pytest.mark.extended
 @shapes((4,) * 4, (4,) * 5, (4,) * 10)
 def test_draining_a_server_keeps_followers_few(servers):
     cluster = with_topics(cluster_of(servers))

@@ -180,6 +180,7 @@ def test_empty_group_that_a_member_is_about_to_join_stays() -> None:
     assert shell.waits(new.ask_to_join())
 
 
+@pytest.mark.extended
 def test_many_offsets_are_looked_at_a_bounded_number_at_a_time() -> None:
     shell = Shell()
     for number in range(3):

@@ -199,6 +199,7 @@ def test_ids_that_were_given_count_as_members_do() -> None:
     assert shell.shard._groups.bytes_held > before + 500
 
 
+@pytest.mark.extended
 def test_coordinator_takes_no_more_text_about_offsets_than_it_can_hold() -> None:
     shell = Shell(GroupSettings(offset_metadata_characters_max=32_767))
     metadata = "x" * 32_000

@@ -27,6 +27,7 @@ from tests.support.seeds import seeds
 ALL = write_assignment({"t": range(PARTITIONS)})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(25, quick=10))
 def test_each_partition_has_one_owner_who_can_commit_during_random_deploys(seed):
     draw = random.Random(seed)
@@ -405,5 +406,6 @@ def test_both_descriptions_have_all_members():
     }
 
 
+@pytest.mark.extended
 def test_subscription_without_the_fields_of_its_version_is_read():
     assert read_subscription(b"\0\1\0\0\0\1\0\1t\xff\xff\xff\xff").topics == ["t"]

@@ -151,6 +151,7 @@ class Generations:
             assert known.setdefault(answer.generation_id, told) == told
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(10, quick=3))
 def test_groups_stay_whole(seed: int) -> None:
     walk = Walk(seed)

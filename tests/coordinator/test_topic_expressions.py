@@ -68,6 +68,7 @@ def test_random_expressions_mean_what_they_mean_to_re2(seed: int) -> None:
         assert meant(expression) == expected, expression
 
 
+@pytest.mark.extended
 def test_random_expressions_mean_transactional_ids_as_they_do_to_re2() -> None:
     draw = random.Random(4)
     alphabet = set("".join(IDS))

@@ -3,6 +3,8 @@
 import gc
 import tracemalloc
 
+import pytest
+
 from ottla.coordinator.shard import GroupShard
 from ottla.coordinator.topic_history import NEW_TOPICS_REMEMBERED_MS
 from tests.coordinator.shell import Member, stable
@@ -39,6 +41,7 @@ def bytes_kept_for_topics(shard_count):
     return sum(each.size for each in kept if "/ottla/coordinator/" in str(each.traceback))
 
 
+@pytest.mark.extended
 def test_new_and_deleted_topics_take_no_memory_per_shard():
     bounded_sightings_bytes = 10_000
     assert bytes_kept_for_topics(6) - bytes_kept_for_topics(1) < 5 * bounded_sightings_bytes

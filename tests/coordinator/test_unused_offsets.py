@@ -21,6 +21,7 @@ def answer(shell, *logs):
     shell.memory.logs.offsets = {(topic_id, number): log for number, log in enumerate(logs)}
 
 
+@pytest.mark.extended
 def test_offset_stays_while_nothing_is_known_of_its_log():
     shell = broker()
     shell.commit("monthly", "t", 100)
@@ -31,6 +32,7 @@ def test_offset_stays_while_nothing_is_known_of_its_log():
     assert shell.memory.logs.wanted == {(shell.image.topics["t"].topic_id, 0)}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("log", "stays"),
     [
@@ -51,6 +53,7 @@ def test_offset_stays_as_long_as_a_record_next_to_it(log, stays):
     assert bool(shell.committed("monthly")) is stays
 
 
+@pytest.mark.extended
 def test_offsets_of_a_topic_stay_together():
     shell = broker()
     shell.answered(commit_of("monthly", ("t", 0, 100), ("t", 1, 0)))
@@ -68,6 +71,7 @@ def run(shell, group_id):
     member.leave()
 
 
+@pytest.mark.extended
 def test_groups_that_ran_once_make_room_before_one_that_returns():
     shell = broker(bytes_max=100_000)
     run(shell, "monthly")

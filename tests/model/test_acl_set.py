@@ -1,5 +1,6 @@
 """The indexes of the ACL rules give the same results as a search of all rules."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -28,6 +29,7 @@ FILTERS = st.builds(
 )
 
 
+@pytest.mark.extended
 @settings(max_examples=40, deadline=None)
 @given(st.lists(RULES, min_size=15, max_size=30), st.lists(FILTERS, min_size=10, max_size=10))
 def test_filter_selects_the_rules_that_it_matches(rules, filters):

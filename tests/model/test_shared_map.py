@@ -2,6 +2,7 @@
 
 from itertools import permutations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def copies(history):
     return pairs
 
 
+@pytest.mark.extended
 @settings(max_examples=30, deadline=None)
 @given(HISTORIES)
 def test_every_copy_equals_the_dictionary_of_its_time(history):
@@ -35,6 +37,7 @@ def test_every_copy_equals_the_dictionary_of_its_time(history):
         assert dict(shared.items()) == plain
 
 
+@pytest.mark.extended
 @settings(max_examples=30, deadline=None)
 @given(HISTORIES)
 def test_changed_keys_are_those_in_which_any_two_copies_differ(history):

@@ -247,6 +247,7 @@ def knowledge(leader):
     }
 
 
+@pytest.mark.extended
 def test_heartbeat_that_says_nothing_new_does_what_a_step_would():
     taken = 0
     for seed in range(100):

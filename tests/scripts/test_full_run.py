@@ -79,6 +79,7 @@ def project(tmp_path, monkeypatch, capfd):
         signal.signal(number, handler)
 
 
+@pytest.mark.extended
 def test_only_the_failed_part_is_repeated_and_its_failure_stays_visible(project):
     project.recipes(site="echo evidence; test -e build/mended")
     assert (project.full(), project.ran) == (1, ["site", "fuzz"])
@@ -90,6 +91,7 @@ def test_only_the_failed_part_is_repeated_and_its_failure_stays_visible(project)
     assert "evidence" in log.read_text()
 
 
+@pytest.mark.extended
 def test_fix_repeats_the_failed_part_the_gate_and_the_seeds_and_nothing_else(project):
     parts = (GATE, SITE, FUZZ, SEEDS)
     broken = project.recipes(site="false")
@@ -101,6 +103,7 @@ def test_fix_repeats_the_failed_part_the_gate_and_the_seeds_and_nothing_else(pro
     assert project.commits == {"gate": fixed, "site": fixed, "fuzz": broken, "seeds": fixed}
 
 
+@pytest.mark.extended
 def test_nothing_is_repeated_at_the_same_commit(project):
     project.full(parts=(GATE, SITE, SEEDS))
 
@@ -114,6 +117,7 @@ def test_gate_of_an_earlier_commit_is_no_success(project):
     assert project.full("--minutes", "0", parts=[GATE]) == 77
 
 
+@pytest.mark.extended
 def test_next_version_repeats_every_part(project):
     project.full()
     project.set_version("1.1.0")
@@ -274,6 +278,7 @@ def test_part_during_which_the_checkout_changed_does_not_count(project):
     assert project.full("--resume", "--minutes", "0", "site") == 77
 
 
+@pytest.mark.extended
 def test_interruption_stops_the_part_and_keeps_the_results_of_the_others(project):
     project.recipes(site=f"kill -TERM {os.getpid()}; exec sleep 600")
     project.full("fuzz")

@@ -11,6 +11,7 @@ WEB = TopicPartition("web", 0)
 LOG = Path("/data/web-0/00000000000000000000.log")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("misses_a_record", [False, True])
 def test_replica_that_stopped_first_leads_only_if_it_is_complete(misses_a_record):
     with running_cluster() as cluster:

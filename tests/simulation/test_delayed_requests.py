@@ -16,6 +16,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.extended
 def test_registration_of_a_dead_process_leaves_the_restarted_broker_serving(cluster):
     machine, results = cluster.choose(controller=False), []
     machine.kill(power=True)
@@ -31,6 +32,7 @@ def test_registration_of_a_dead_process_leaves_the_restarted_broker_serving(clus
     assert cluster.image.brokers[machine.id] == before
 
 
+@pytest.mark.extended
 def test_broker_leads_again_after_a_notice_of_shutdown_that_no_longer_holds(cluster):
     machine = cluster.choose(controller=False)
     epoch = cluster.image.brokers[machine.id].broker_epoch

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from ottla.model.ids import Offset
 from simulation.faults import wrong_files
 from tests.simulation.small_cluster import running_cluster
@@ -9,6 +11,7 @@ from tests.simulation.small_cluster import running_cluster
 DATA = Path("/data")
 
 
+@pytest.mark.extended
 def test_deleted_records_do_not_return_with_an_older_copy_of_the_only_replica():
     with running_cluster() as cluster:
         machine = cluster.machines[0]
@@ -30,6 +33,7 @@ def test_deleted_records_do_not_return_with_an_older_copy_of_the_only_replica():
         assert (partition.start_offset, partition.high_watermark) == (1, 2)
 
 
+@pytest.mark.extended
 def test_deletion_succeeds_without_a_controller():
     with running_cluster() as cluster:
         machine, *others = cluster.machines

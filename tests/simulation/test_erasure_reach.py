@@ -42,6 +42,7 @@ def result_of(cluster, machine, erasure, *, age_ms=0, partition_count=3):
     return results[0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -57,6 +58,7 @@ def test_only_a_recent_reach_of_all_partitions_is_recorded(cluster, change, expe
     assert result_of(cluster, machine, erasure, **change) is expected
 
 
+@pytest.mark.extended
 def test_a_reach_that_an_earlier_leader_stated_is_rejected(cluster):
     controller, leader = cluster.choose(controller=True), cluster.choose(controller=False)
     (name,) = cluster.led_by(leader)

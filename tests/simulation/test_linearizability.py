@@ -106,6 +106,7 @@ def test_write_with_unknown_outcome_may_take_effect_much_later():
     assert violated_after_old([unknown(1, NEW), get(8, OLD), get(9, NEW)], [NEW]) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("expires", [False, True])
 def test_histories_of_a_correct_store_are_accepted(expires):
     assert not [seed for seed in range(100) if violated(correct_history(seed, expires=expires))]

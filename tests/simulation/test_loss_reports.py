@@ -65,6 +65,7 @@ def kept_on_return(cluster, machine):
     return [name.rpartition("-")[2] for name in names if name.startswith(f"{ORDERS}.")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("last", "kept"),
     [(idempotent(), "uncommitted"), (batch(), "truncated")],
@@ -85,6 +86,7 @@ def test_last_of_three_killed_brokers_reports_only_what_needed_no_commit(cluster
     assert cluster.world.counts["replica.records_kept"] == (kept == "truncated")
 
 
+@pytest.mark.extended
 def test_record_that_a_single_holder_lost_unnoticed_is_kept(cluster):
     leader, holder, behind = create_orders(cluster, {"min.insync.replicas": "2"})
     kill(cluster, behind)

@@ -120,6 +120,7 @@ def usual_inventory():
     return Cluster().inventory_after({})
 
 
+@pytest.mark.extended
 def test_cluster_with_equal_settings_keeps_every_kind_of_state():
     found = usual_inventory()
 
@@ -139,6 +140,7 @@ def test_cluster_with_equal_settings_keeps_every_kind_of_state():
     assert (found["is committed"], found["transactions"]) == (True, ["bank", "idle"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("settings", list(cases()))
 def test_extreme_setting_of_one_broker_loses_nothing(settings):
     assert Cluster().inventory_after(settings) == usual_inventory()

@@ -34,6 +34,7 @@ def stays_current(cluster, machines, duration_ms):
         assert not any(map(staleness, machines))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("controller", [False, True], ids=["voter", "controller"])
 def test_isolated_broker_fails_its_writers_until_it_is_back(cluster, controller):
     machine = cluster.choose(controller=controller)
@@ -50,6 +51,7 @@ def test_isolated_broker_fails_its_writers_until_it_is_back(cluster, controller)
     assert cluster.is_acknowledged(web)
 
 
+@pytest.mark.extended
 def test_broker_without_a_link_to_the_controller_learns_from_a_peer_that_it_is_fenced(cluster):
     machine = cluster.choose(controller=False)
     cut(cluster, machine, cluster.choose(controller=True))
@@ -76,6 +78,7 @@ def test_last_broker_rejects_replicated_writes_and_serves_the_rest(cluster):
     assert not isinstance(responses[0], Exception)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("power", [False, True], ids=["crash", "silence"])
 def test_change_of_controller_sends_no_client_away(cluster, power):
     controller = cluster.choose(controller=True)
@@ -84,6 +87,7 @@ def test_change_of_controller_sends_no_client_away(cluster, power):
     stays_current(cluster, [each for each in cluster.machines if each is not controller], 6_000)
 
 
+@pytest.mark.extended
 def test_cluster_without_a_controller_sends_no_client_away(cluster):
     for machine in cluster.machines:
         machine.stall(("ottla-raft",), for_ms=10_000)

@@ -18,6 +18,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("threads", [WHOLE_DISK, LOGS_ONLY], ids=["whole disk", "logs only"])
 @pytest.mark.parametrize("controller", [False, True], ids=["voter", "controller"])
 def test_others_lead_while_the_disk_is_stalled_and_no_longer(cluster, threads, controller):
@@ -50,6 +51,7 @@ def test_broker_leaves_whose_metadata_log_alone_is_stalled(cluster):
     assert not machine.process.is_serving
 
 
+@pytest.mark.extended
 def test_slow_disk_moves_nothing(cluster):
     machine = cluster.choose(controller=False)
     (web,) = cluster.led_by(machine)
@@ -63,6 +65,7 @@ def test_slow_disk_moves_nothing(cluster):
     assert cluster.image.partition(web) == before
 
 
+@pytest.mark.extended
 def test_broker_is_demoted_for_longer_after_a_second_stall():
     with running_cluster(demotes=True, disk_timeout_ms=TIMEOUT_MS) as cluster:
         machine, away_ms = cluster.choose(controller=False), []
@@ -78,6 +81,7 @@ def test_broker_is_demoted_for_longer_after_a_second_stall():
     assert 10_000 <= away_ms[0] < 20_000 <= away_ms[1]
 
 
+@pytest.mark.extended
 def test_stop_ends_although_the_disk_never_responds(cluster):
     machine = cluster.choose(controller=False)
     machine.stall(WHOLE_DISK, for_ms=3_600_000)

@@ -90,6 +90,7 @@ def spoiled(content, *, is_text):
             yield content[:position] + bytes([byte ^ 1 << bit]) + content[position + 1 :]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("stopped", [True, False], ids=["stopped", "killed"])
 @pytest.mark.parametrize(
     "kind",

@@ -4,6 +4,7 @@ import asyncio
 import tracemalloc
 from itertools import accumulate, pairwise
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -76,6 +77,7 @@ class Stored:
         return names
 
 
+@pytest.mark.extended
 @settings(max_examples=60, deadline=None)
 @given(st.data())
 def test_manifest_agrees_with_a_list_of_its_chunks_and_leaves_no_garbage(data):
@@ -179,6 +181,7 @@ class Huge(Stored):
         await self.change([self.tree(first + n, 0) for n in range(128)], start_offset=start)
 
 
+@pytest.mark.extended
 async def test_new_segment_in_an_archive_of_10_tb_costs_little_time_memory_and_bytes():
     """The pages that are loaded and written are all the work that there is."""
     huge = Huge(10**13 // (8 * MIB) + 1)

@@ -267,6 +267,7 @@ def test_gaps_separate_leader_epochs() -> None:
     assert world.epochs() == [(1, 0), (2, 2), (3, 4)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(12, quick=4))
 def test_compacted_log_is_the_table_that_was_kept_beside_it(seed: int) -> None:
     random = Random(seed)
@@ -411,6 +412,7 @@ def test_log_is_cut_and_closed_in_the_midst_of_a_swap() -> None:
         assert world.findings() == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(8, quick=2))
 def test_readers_in_the_midst_of_a_compaction_miss_nothing_and_see_no_older_value_later(
     seed: int,

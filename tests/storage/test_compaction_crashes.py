@@ -92,6 +92,7 @@ def test_log_says_the_same_after_a_crash_at_any_operation_of_a_compaction(seed: 
             raise AssertionError(f"seed {seed}, crash at operation {number}") from error
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("seed", "step"), [(0, 5), *(pytest.param(seed, 2, marks=pytest.mark.slow) for seed in (0, 1))]
 )

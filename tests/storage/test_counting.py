@@ -47,6 +47,7 @@ def test_offsets_that_compaction_emptied_do_not_count(start, end, records):
     assert counted(world, start, end).records == records
 
 
+@pytest.mark.extended
 def test_every_count_agrees_with_the_records_also_when_it_is_cached():
     world, random, kept = World(segment_bytes=40_000), Random(1), []
     for producer in range(2 * RUN_BATCHES):

@@ -36,6 +36,7 @@ def test_script_meets_everything_that_a_log_does() -> None:
     check_that_life_goes_on(life)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("seed", "step"), SEEDS_AND_STEPS)
 def test_log_is_sound_after_a_crash_at_any_operation(seed: int, step: int) -> None:
     for number in range(1, OPERATIONS + 1, step):
@@ -73,6 +74,7 @@ def test_log_is_sound_after_a_crash_during_the_recovery_from_a_crash(seed: int, 
             raise AssertionError(f"seed {seed}, crash at operation {number}") from error
 
 
+@pytest.mark.extended
 def test_same_seed_leaves_the_same_files() -> None:
     def names_and_contents(number: int) -> list[tuple[str, bytes]]:
         life = run_until_crash(5, number)

@@ -104,6 +104,7 @@ def test_truncated_records_do_not_come_back_after_a_crash() -> None:
         assert offsets(world) == list(range(7))
 
 
+@pytest.mark.extended
 def test_segments_that_were_cut_off_do_not_come_back_in_place_of_new_ones() -> None:
     for seed in range(60):
         world = World(SimulatedDisk(seed), **SMALL)
@@ -175,6 +176,7 @@ def test_note_of_a_cut_limits_older_checkpoints_only() -> None:
     assert [mark.log_start_offset(offset) for offset in (10, 25, 30, 31)] == [10, 20, 20, 31]
 
 
+@pytest.mark.extended
 def test_stale_checkpoint_is_not_trusted_after_a_truncation() -> None:
     for seed in range(20):
         world = World(SimulatedDisk(seed), **SMALL)
@@ -323,6 +325,7 @@ def test_epochs_of_deleted_records_are_forgotten() -> None:
     assert world.epochs() == [(2, 4)]
 
 
+@pytest.mark.extended
 def test_deletion_that_a_crash_did_half_leaves_no_gap() -> None:
     for seed in range(40):
         world = World(SimulatedDisk(seed), **SMALL)
@@ -337,6 +340,7 @@ def test_deletion_that_a_crash_did_half_leaves_no_gap() -> None:
         assert values_in(world.log) == written[offsets(world)[0] :]
 
 
+@pytest.mark.extended
 def test_deletion_that_a_crash_met_after_files_were_removed_leaves_no_gap() -> None:
     for seed in range(60):
         world = World(SimulatedDisk(seed), **SMALL)

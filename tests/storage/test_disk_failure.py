@@ -48,6 +48,7 @@ def lives_with_failure(error_number: int, *, step: int, first: int) -> Iterator[
         number += step
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("first", "step"),
     [(1, 7), *(pytest.param(first, 2, marks=pytest.mark.slow) for first in (1, 2))],

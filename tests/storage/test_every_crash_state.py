@@ -77,6 +77,7 @@ OPERATIONS: dict[str, Callable[[Life], None]] = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", OPERATIONS)
 def test_log_matches_its_history_after_any_crash(name: str) -> None:
     disk = EnumeratingDisk(seed=0)
@@ -97,6 +98,7 @@ def test_log_matches_its_history_after_any_crash(name: str) -> None:
     check_every_crash(disk, lambda: OPERATIONS[name](life), during=recover, after=after)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "operation", [roll_and_delete_everything, roll_twice_and_delete_up_to_the_first]
 )
@@ -288,6 +290,7 @@ def check_no_gap(crashed: SimulatedDisk) -> None:
     assert list(values_in(log)) == list(range(log.log_start_offset, 18))
 
 
+@pytest.mark.extended
 def test_deleting_segments_leaves_no_gap_after_any_crash() -> None:
     """No periodic checkpoint comes between the deletion and the removal of the files."""
     disk = EnumeratingDisk(seed=0)
@@ -304,6 +307,7 @@ def test_deleting_segments_leaves_no_gap_after_any_crash() -> None:
     check_every_crash(disk, delete, during=check_no_gap)
 
 
+@pytest.mark.extended
 def test_start_that_finishes_a_deletion_leaves_no_gap_after_any_crash() -> None:
     """The first crash kept the mark of the second segment and lost that of the first."""
     disk = EnumeratingDisk(seed=0)

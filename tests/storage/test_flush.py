@@ -22,6 +22,7 @@ def test_flush_returns_the_end_that_is_durable() -> None:
     assert world.log.unflushed_records == 0
 
 
+@pytest.mark.extended
 def test_flushed_records_survive_any_crash() -> None:
     for seed in range(30):
         world = World(SimulatedDisk(seed), segment_bytes=400)

@@ -46,6 +46,7 @@ def nothing_looks_lost(disk):
         assert (manager.logs[WEB].log_end_offset, manager.known_high_watermark(WEB)) == (0, 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_durable", [True, False], ids=["power cut", "killed"])
 def test_start_that_removes_a_deleted_partition_may_crash_anywhere(disk, manager, is_durable):
     manager.delete(WEB, now_ms=0)

@@ -45,6 +45,7 @@ def test_entries_wait_in_memory_until_they_are_spilled(disk: SimulatedDisk) -> N
     assert len(entries) == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kept", [0, 512, 700])
 def test_search_of_a_large_file_knows_nothing_of_entries_that_were_cut(disk, kept) -> None:
     entries = pairs(disk)
@@ -62,6 +63,7 @@ def test_search_of_a_large_file_knows_nothing_of_entries_that_were_cut(disk, kep
         del keys[kept:]
 
 
+@pytest.mark.extended
 def test_searches_of_a_full_segment_keep_a_few_kilobytes(disk) -> None:
     entries, count = pairs(disk), 2**30 // 4_096
     disk.open(entries.path, create=True).append(
@@ -172,6 +174,7 @@ def test_lookup_by_offset(disk: SimulatedDisk) -> None:
     assert index.at_or_before(9_999) == OffsetPosition(183, 8470)
 
 
+@pytest.mark.extended
 @given(st.lists(st.integers(1, 1000), max_size=30), st.integers(0, 30_000))
 def test_lookup_agrees_with_a_look_at_all_entries(steps: list[int], offset: int) -> None:
     disk = SimulatedDisk(seed=1)

@@ -88,6 +88,7 @@ def test_erased_records_are_gone_after_a_crash_and_the_others_stay(keep):
     assert values_in(disk, path) == OTHERS
 
 
+@pytest.mark.extended
 def test_crash_at_any_point_loses_no_other_record_and_the_erasure_continues():
     for operation in count(1):
         disk, manager, path = with_kept()

@@ -123,6 +123,7 @@ KINDS = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seeds", [10, pytest.param(100, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS)
 def test_damaged_file_never_gives_a_wrong_result(kind, seeds, samples, tmp_path):

@@ -120,6 +120,7 @@ def operations_of_a_whole_run() -> int:
     return disk.operations
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("seed", "step"),
     [(0, 5), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in range(4))],
@@ -146,6 +147,7 @@ def test_acknowledged_records_survive_a_crash_at_every_point(seed: int, step: in
                 assert value == told.values[partition, offset], (point, offset)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(4, quick=1))
 def test_broker_that_crashed_once_can_go_on_and_stop_cleanly(seed: int) -> None:
     for point in range(1, operations_of_a_whole_run() + 1, 7):

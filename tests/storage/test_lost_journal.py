@@ -249,6 +249,7 @@ def live(disk):
     stop(broker.manager)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(2, quick=1))
 def test_power_failure_at_any_operation_is_not_reported_as_damage(seed):
     whole = new_disk()

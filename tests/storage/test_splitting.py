@@ -166,6 +166,7 @@ class FailingDisk(SimulatedDisk):
         super()._begin(operation, path, **options)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("error_number", [errno.EIO, errno.ENOSPC])
 def test_no_failed_operation_of_a_split_changes_what_readers_see(error_number) -> None:
     for number in count(1):

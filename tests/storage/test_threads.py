@@ -5,6 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Event
 
+import pytest
+
 from ottla.common.record.batch import split_batches
 from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.ids import LeaderEpoch, Offset
@@ -43,6 +45,7 @@ def flush_all(log: PartitionLog, stop: Event) -> int:
             return end
 
 
+@pytest.mark.extended
 def test_reading_and_flushing_beside_appends(tmp_path: Path) -> None:
     log = PartitionLog.open(
         tmp_path,

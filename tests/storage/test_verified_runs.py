@@ -60,6 +60,7 @@ def test_batches_need_single_checks_only_at_their_first_read():
     assert read_briefly(world) < read_briefly(world) == COUNT
 
 
+@pytest.mark.extended
 def test_oldest_runs_of_the_process_are_forgotten():
     old, new, content = VerifiedRuns(), VerifiedRuns(), b"".join(stored(Random(0))[:100])
 

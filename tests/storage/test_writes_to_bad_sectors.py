@@ -143,6 +143,7 @@ def recover(world):
     world.kill()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "work", [roll, write_restart_point, split, look_up, stop_and_start, recover]
 )

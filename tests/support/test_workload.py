@@ -39,6 +39,7 @@ async def test_impossible_timeout_is_rejected_at_the_start(cluster):  # noqa: F8
             pass
 
 
+@pytest.mark.extended
 async def test_rejected_record_is_recorded_as_refused(cluster):  # noqa: F811
     cluster.plan = iter([INVALID_TIMESTAMP])
     async with workload_on(cluster) as workload:

@@ -66,6 +66,7 @@ def test_columns_equal_the_records_of_generated_batches(seed):
     assert rows_of(b"".join(batch.view for batch in batches)) == expected
 
 
+@pytest.mark.extended
 def test_damaged_records_are_rejected_or_read_like_the_consumer_does():
     chance, rejected = random.Random(1), 0
     for _ in range(600):
@@ -96,6 +97,7 @@ def test_batch_with_a_wrong_checksum_is_rejected():
         rows_of(bytes(content))
 
 
+@pytest.mark.extended
 def test_response_that_expands_much_is_divided():
     builder = BatchBuilder(Codec.ZSTD)
     builder.try_append(key=None, value=bytes(MIB), timestamp_ms=0)

@@ -156,6 +156,7 @@ def test_query_gives_the_answer_of_the_source(topics, source, orders, caplog, *,
     assert not caplog.text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "query",
     [
@@ -198,12 +199,14 @@ def test_parameters_are_compared_as_values(topics):
     assert answer(topics, query, ["9.4", "35.6", "100"], ["10", 99]) == [1]
 
 
+@pytest.mark.extended
 def test_empty_cell_among_numbers_is_null(topics):
     query = "select min(a), count(a), avg(a::int), count(*) filter (a = '') from T"
 
     assert answer(topics, query, ["10", "", "9"]) == ["9", 2, 9.5, 1]
 
 
+@pytest.mark.extended
 def test_number_in_quotes_among_numbers_is_a_number(topics):
     query = "select max(a), count(*) filter (a > 20) from T"
 
@@ -282,6 +285,7 @@ def rare(topics):
     return with_middle(topics, [late | {"late": 5, "code": "x"}, {"cell": "9.5"}], usual)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
@@ -308,6 +312,7 @@ def test_sample_does_not_change_an_answer(topics, rare, query, expected):
     assert answer(topics, query, rare) == [expected]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("excluded", ["a", pytest.param("a, b", marks=pytest.mark.slow)])
 def test_star_with_exclusions_has_the_rare_fields(topics, excluded):
     topic = with_middle(topics, [{"late": 1}], {"a": 1, "b": 2})
@@ -406,6 +411,7 @@ def mostly_blank(topics):
     return with_middle(topics, rare, usual={"paid": "", "n": ""})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "query",
     [

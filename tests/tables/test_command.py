@@ -71,6 +71,7 @@ def test_cells_of_csv_follow_the_rule_of_the_console(is_exact):
     assert cells == [text_cell(each, is_exact=is_exact) for each in TEXTS]
 
 
+@pytest.mark.extended
 def test_csv_guards_text_but_not_numbers(topics, sql):
     topic = topics.new([{"=t": "=1", "n": -1.5, "o": {"a": [1]}}, {"=t": ""}], timestamp_ms=T0)
 
@@ -81,6 +82,7 @@ def test_csv_guards_text_but_not_numbers(topics, sql):
     )
 
 
+@pytest.mark.extended
 def test_every_format_keeps_the_values(topics, sql, tmp_path):
     values = [{"t": text, "n": 2**53 + 1, "mixed": [1, "x"][n % 2]} for n, text in enumerate(TEXTS)]
     query = f"select t, n, mixed from {topics.new(values)}"
@@ -100,6 +102,7 @@ def test_pipe_gets_one_line_per_row_with_tabs(sql):
     assert sql(query) == b"1.50\ta\\tb\\n\t\tP1DT90S\tx\n"
 
 
+@pytest.mark.extended
 def test_empty_result_still_has_its_columns(sql, tmp_path):
     sql("select 1 as a where false", "-o", tmp_path / "a.parquet")
 
@@ -107,6 +110,7 @@ def test_empty_result_still_has_its_columns(sql, tmp_path):
     assert pq.read_table(tmp_path / "a.parquet").column_names == ["a"]
 
 
+@pytest.mark.extended
 def test_failed_query_keeps_the_old_file(topics, sql, tmp_path):
     (path := tmp_path / "a.csv").write_text("old")
     topic = topics.new([{"n": 1}] * 300 + [b"{"])
@@ -118,6 +122,7 @@ def test_failed_query_keeps_the_old_file(topics, sql, tmp_path):
     assert {each.name: each.read_text() for each in tmp_path.iterdir()} == {"a.csv": "old"}
 
 
+@pytest.mark.extended
 def test_restarted_query_writes_each_row_once(topics, sql, tmp_path):
     ends = [{"n": 1}] * SAMPLE_ROWS
     topic = topics.new([*ends, {"late": 1}, *ends])
@@ -247,6 +252,7 @@ def test_repeated_names_are_numbered_in_files(sql):
     assert pq.read_table(io.BytesIO(content)).to_pylist() == [{"a": 1, "a_2": 2, "a_1": 3}]
 
 
+@pytest.mark.extended
 def test_types_are_specified_and_shown(topics, sql):
     topic = topics.new([{"n": "1.5", "zip": "12"}])
 

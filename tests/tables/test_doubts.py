@@ -4,7 +4,7 @@ import pytest
 
 from ottla import tables
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.extended, pytest.mark.integration]
 
 
 def topic_of(topics, *texts):

@@ -181,6 +181,7 @@ def differences(topics, topic, file, queries=QUERIES, **options):
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "form", [it if it == "CSV" else pytest.param(it, marks=pytest.mark.slow) for it in FORMS]
 )
@@ -255,6 +256,7 @@ def test_empty_cell_is_sent_as_empty_text_with_a_header_that_declares_no_types(t
     assert declared_types(dict(empty.headers)["ottla.types"]) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("words", [["--null", "NULL"], ["--header", "ottla.types={}"]])
 def test_empty_cell_stays_text_if_produce_declares_no_types(topics, orders, words):
     topic = produce(topics, orders, *words)
@@ -263,6 +265,7 @@ def test_empty_cell_stays_text_if_produce_declares_no_types(topics, orders, word
     assert max(len(each.headers) for each in topics.consume(topic)) == words.count("--header")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("other", "cell"), [("", ""), (7, "7")])
 def test_only_the_empty_text_of_csv_is_null_beside_other_records(topics, orders, other, cell):
     topic = produce(topics, orders)
@@ -271,6 +274,7 @@ def test_only_the_empty_text_of_csv_is_null_beside_other_records(topics, orders,
     assert topics.column(topic, "coupon")[1:] == [None, cell]
 
 
+@pytest.mark.extended
 def test_empty_cell_is_null_in_a_given_schema(topics, orders):
     table = topics.read(produce(topics, orders), schema=pa.schema({"coupon": pa.large_string()}))
 

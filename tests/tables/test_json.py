@@ -51,6 +51,7 @@ def with_middle(topics, middle, usual=None):
     return topics.new([*ends, *middle, *ends])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_columns_equal_what_the_consumer_decodes_of_generated_values(topics, seed):
     chance = random.Random(seed)
@@ -66,6 +67,7 @@ def test_columns_equal_what_the_consumer_decodes_of_generated_values(topics, see
     assert table["_offset"].to_pylist() == [record.offset for record in records]
 
 
+@pytest.mark.extended
 def test_native_parser_accepts_no_damaged_value_and_changes_no_neighbour():
     chance, accepted = random.Random(1), 0
     kind = pa.struct({"a": pa.int64(), "b": pa.list_(pa.string())})
@@ -163,6 +165,7 @@ LATE = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("usual", "late", "reason"), LATE)
 def test_record_beyond_the_sample_fails_a_scan_and_widens_a_read(topics, usual, late, reason):
     topic = with_middle(topics, [late], usual)
@@ -211,6 +214,7 @@ def test_failed_scan_does_not_look_finished_afterwards(topics):
             next(scan)
 
 
+@pytest.mark.extended
 def test_malformed_records_are_kept_or_counted_and_shift_no_row(topics, caplog):
     values = [{"n": n} for n in range(600)]
     values[297:304] = MALFORMED
@@ -252,6 +256,7 @@ def test_value_that_a_given_schema_would_change_fails(topics, kind, value):
         topics.read(topics.new([{"a": value}]), schema=pa.schema({"a": kind}))
 
 
+@pytest.mark.extended
 def test_pandas_and_polars_keep_large_integers_beside_nulls(topics):
     topic = topics.new([{"n": 2**53 + 1, "mixed": 1}, {"mixed": "x"}])
     table = topics.read(topic)

@@ -23,6 +23,7 @@ def test_each_key_keeps_its_last_record_in_order(held_bytes):
     assert found == [n for n, key in enumerate(keys) if key is None or key not in keys[n + 1 :]]
 
 
+@pytest.mark.extended
 def test_records_beyond_the_limit_are_not_held():
     before = pa.total_allocated_bytes()
     history = (table_of([b"%d" % n], [bytes(100_000)]) for n in range(100))

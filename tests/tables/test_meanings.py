@@ -101,6 +101,7 @@ def test_word_for_a_missing_number_is_null(topics, table):
     assert answer(topics, query, table) == ["375", 237]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("value", "default", "expected"),
     [("'False'", "b", "true"), ("word", "b", "true"), ("b", "n", True), ("n", "price", 10)],
@@ -112,6 +113,7 @@ def test_default_of_lead_is_cast_to_the_type_of_its_value(topics, value, default
     assert answer(topics, query, table) == [expected]
 
 
+@pytest.mark.extended
 def test_result_of_lag_with_a_default_of_another_type_is_ordered_as_a_number(topics):
     table = topics.new([{"n": "12", "price": "0.5"}, {"n": "3", "price": "9.75"}])
     query = "select max(x) from (select lag(n, 1, price) over (order by n) as x from T)"
@@ -126,10 +128,12 @@ def test_default_of_lag_is_text_beside_a_column_of_mixed_types(topics):
     assert answer(topics, query, table) == ["9.75"]
 
 
+@pytest.mark.extended
 def test_concatenation_keeps_the_spellings(topics, table):
     assert answer(topics, "select price || day from T where id = 1", table) == ["9.502013/05/31"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("query", "values", "doubt", "right"),
     [
@@ -153,6 +157,7 @@ def test_doubt_fails_until_the_type_that_it_names_is_specified(topics, query, va
     assert answer(topics, query, values, types=types) == [right]
 
 
+@pytest.mark.extended
 def test_formatted_amount_fails_only_a_query_that_depends_on_its_type(topics):
     topic = topics.new({"a": each} for each in ("9.4", "35.6", "1,200.50"))
 
@@ -170,6 +175,7 @@ def test_doubt_that_a_record_beyond_the_sample_settles_does_not_fail(topics):
     assert topics.column(topic, "a", typed=True, limit=1) == [date(2026, 2, 1)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("query", "typed"),
     [
@@ -188,6 +194,7 @@ def test_versions_that_meet_fail_and_are_both_named(topics, *, query, typed):
         answer(topics, query, ["17.10", "9.3"], typed=typed)
 
 
+@pytest.mark.extended
 def test_guessed_number_equals_a_declared_one_of_its_value(topics):
     declared = topics.new([{"a": "9.50"}], headers=[types_header({"a": "decimal(12,2)"})])
     query = f"select count(*) from T x join {declared} y on x.a = y.a"
@@ -210,6 +217,7 @@ def test_typed_scan_fails_before_it_returns_texts_as_equal(topics, table):
     assert topics.column(table, "id", columns=["id"], typed=True) == [1, 2, 3, 4]
 
 
+@pytest.mark.extended
 def test_doubt_about_a_column_that_duckdb_need_not_read_fails(topics, table):
     query = "select count(*) from T where version between '17.1' and '9.3'"
 

@@ -91,6 +91,7 @@ def test_declared_type_widens_to_hold_every_value(texts, declared, name):
     assert evidence_of(texts, *declared).type.name == name
 
 
+@pytest.mark.extended
 def test_read_applies_the_declared_types(topics):
     columns = {
         "total": ("decimal(12,2)", "12.30", Decimal("12.30")),
@@ -127,6 +128,7 @@ def test_decimals_of_a_producer_are_read_as_decimals_and_written_back_as_such(to
     ]
 
 
+@pytest.mark.extended
 def test_partial_header_declares_nothing_about_other_fields(topics):
     header = types_header({"day": "date"}, is_partial=True)
     topic = topics.new([{"day": "2026-01-31", "n": n} for n in ("9", "10")], headers=[header])
@@ -161,6 +163,7 @@ def test_text_beyond_the_sample_fails_a_typed_read_and_a_scan(topics):
         list(topics.scan(topic, typed=True))
 
 
+@pytest.mark.extended
 def test_specified_types_apply_to_their_fields_only(topics):
     topic = topics.new([{"a": "007", "b": {"c": "1.5"}, "d": 7, "e": "8"}])
     types = {"a": "INT", f"{topic}.b.c": "numeric", "d": "varchar"}
@@ -170,6 +173,7 @@ def test_specified_types_apply_to_their_fields_only(topics):
     ]
 
 
+@pytest.mark.extended
 def test_value_that_a_specified_type_would_round_fails_or_is_skipped(topics):
     topic, types = topics.new([{"a": "1"}, {"a": "1.5"}]), {"a": "bigint"}
 

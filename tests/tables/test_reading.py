@@ -27,6 +27,7 @@ def large(topics, responses=4, **options):
     return topics.new([b"x" * (FETCH_BYTES // 8)] * 8 * responses, **options)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_compressed_batches_are_read(topics, codec):
     topic = topics.new()
@@ -36,6 +37,7 @@ def test_compressed_batches_are_read(topics, codec):
     assert topics.column(topic, "n") == list(range(300))
 
 
+@pytest.mark.extended
 def test_aborted_and_open_transactions_are_left_out_and_the_next_read_gets_the_commit(topics):
     topic = topics.new(numbers(1))
     with Producer(**topics.options, transactional_id=topic) as producer:
@@ -61,6 +63,7 @@ def test_records_that_arrive_during_a_scan_are_left_to_the_next(topics):
     assert topics.column(topic, "n", after=scan.position) == [2]
 
 
+@pytest.mark.extended
 def test_times_select_by_timestamps_in_any_order(topics):
     topic = topics.new()
     for n in (5, 1, 9, 0, 4, 3):
@@ -81,6 +84,7 @@ def test_duration_counts_back_from_now(topics):
     assert topics.column(topic, "n", until=timedelta(hours=1)) == [0]
 
 
+@pytest.mark.extended
 def test_partitions_and_offsets_select(topics):
     topic = topics.new(partitions=3)
     for partition in range(3):
@@ -116,6 +120,7 @@ def test_empty_topic_is_an_empty_table(topics):
     assert (len(table), table.column_names) == (0, ["n", "_offset"])
 
 
+@pytest.mark.extended
 def test_read_works_inside_a_running_event_loop(topics):
     topic = topics.new(numbers(2))
 
@@ -125,6 +130,7 @@ def test_read_works_inside_a_running_event_loop(topics):
     assert asyncio.run(cell()) == ([0, 1], [{"n": 1}])
 
 
+@pytest.mark.extended
 def test_scan_that_is_closed_early_does_not_look_complete(topics):
     with topics.scan(large(topics)) as scan:
         next(scan)
@@ -143,6 +149,7 @@ def test_abandoned_scan_disconnects(topics):
 # --- Positions ---
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_reads_from_position_to_position_return_each_record_once(topics, seed):
     chance, topic = random.Random(seed), topics.new(partitions=2)
@@ -167,6 +174,7 @@ def test_reads_from_position_to_position_return_each_record_once(topics, seed):
     assert sorted(seen + topics.column(topic, "n", after=position)) == committed
 
 
+@pytest.mark.extended
 def test_position_within_a_scan_follows_its_batches(topics):
     topic = large(topics, 2)
     with topics.scan(topic) as scan:
@@ -176,6 +184,7 @@ def test_position_within_a_scan_follows_its_batches(topics):
     assert first + topics.column(topic, "_offset", after=scan.position) == list(range(16))
 
 
+@pytest.mark.extended
 def test_read_without_new_records_keeps_the_columns_and_the_position(topics):
     first = topics.read(topic := topics.new(numbers(2)))
 
@@ -185,6 +194,7 @@ def test_read_without_new_records_keeps_the_columns_and_the_position(topics):
     assert tables.position_of(second) == tables.position_of(first)
 
 
+@pytest.mark.extended
 def test_position_covers_a_partition_that_was_added(topics):
     topic = topics.new(numbers(2))
     position = tables.position_of(topics.read(topic))
@@ -198,6 +208,7 @@ def test_position_covers_a_partition_that_was_added(topics):
         topics.read(topic, after=position)
 
 
+@pytest.mark.extended
 def test_position_is_valid_until_a_record_after_it_is_deleted(topics):
     topic = topics.new(numbers(2))
     position = tables.position_of(topics.read(topic))
@@ -260,6 +271,7 @@ def test_missing_topic_is_an_error(topics):
 HISTORY = [(b"a", {"n": 1}), (b"b", {"n": 2}), (b"c", {"n": 3}), (b"a", {"n": 4}), (b"b", None)]
 
 
+@pytest.mark.extended
 def test_compacted_topic_gives_the_latest_values_or_its_history(topics):
     topic = topics.new(HISTORY, configs=COMPACTED)
 
@@ -271,6 +283,7 @@ def test_compacted_topic_gives_the_latest_values_or_its_history(topics):
     assert history["_deleted"].to_pylist() == [False] * 4 + [True]
 
 
+@pytest.mark.extended
 def test_selection_revives_no_old_value(topics):
     topic = topics.new(HISTORY[:3], configs=COMPACTED, timestamp_ms=T0 + 5)
     topics.send(topic, HISTORY[3:], timestamp_ms=T0)
@@ -279,6 +292,7 @@ def test_selection_revives_no_old_value(topics):
         assert topics.column(topic, "n", **options) == [3]
 
 
+@pytest.mark.extended
 def test_latest_values_after_a_position_include_deletions(topics):
     topic = topics.new(HISTORY[:3], configs=COMPACTED)
     position = tables.position_of(topics.read(topic))
@@ -289,6 +303,7 @@ def test_latest_values_after_a_position_include_deletions(topics):
     assert changes == {"_key": ["a", "b"], "_deleted": [False, True]}
 
 
+@pytest.mark.extended
 def test_latest_of_an_ordinary_topic_is_per_partition_and_keeps_records_without_a_key(topics):
     topic = topics.new([*HISTORY, *numbers(2, 5)], partitions=2, partition=0)
     topics.send(topic, [(b"a", {"n": 7})], partition=1)
@@ -296,6 +311,7 @@ def test_latest_of_an_ordinary_topic_is_per_partition_and_keeps_records_without_
     assert topics.column(topic, "n", latest=True) == [3, 4, 5, 6, 7]
 
 
+@pytest.mark.extended
 def test_latest_values_of_more_than_one_reduction(topics):
     padding = "x" * (FETCH_BYTES // 8)
     values = [(b"%d" % (n % 7 if n else 9), {"n": n, "padding": padding}) for n in range(80)]
@@ -318,6 +334,7 @@ def test_key_that_compaction_replaces_during_a_scan_is_not_lost(topics):
     assert sorted(pa.table(scan)["n"].to_pylist()) == [2, 3, 4]
 
 
+@pytest.mark.extended
 def test_null_that_earlier_releases_captured_is_a_deletion(topics):
     records = [(b'{"id":1}', {"id": 1}), (b'{"id":2}', {"id": 2}), (b'{"id":1}', b"null")]
     topic = topics.new(records, configs=COMPACTED)
@@ -348,6 +365,7 @@ def delete_and_compact(topics, topic, key):
     wait_until(is_removed)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("frequent_compaction")
 @pytest.mark.parametrize("latest", [None, pytest.param(False, marks=pytest.mark.slow)])
 def test_read_with_a_position_fails_if_a_tombstone_was_removed_before_it(topics, latest):
@@ -361,6 +379,7 @@ def test_read_with_a_position_fails_if_a_tombstone_was_removed_before_it(topics,
     assert not topics.read(topic, after=tables.position_of(topics.read(topic)))
 
 
+@pytest.mark.extended
 def test_records_after_an_open_transaction_are_reported(topics, caplog):
     topic = topics.new()
     with Producer(**topics.options, transactional_id=topic) as producer, producer.transaction():

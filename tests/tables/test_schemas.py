@@ -194,6 +194,7 @@ def test_avro_versions_are_united_with_aliases_defaults_and_promotions(topics):
     assert fields(topics.read(topic)) == [one, two, nothing, nothing | {"id": 3}, one]
 
 
+@pytest.mark.extended
 def test_field_whose_type_was_changed_is_json_text(topics):
     topic = topics.new()
     for schema, value in ((record(a="long"), 1), (record(a="string"), "1")):
@@ -215,6 +216,7 @@ def test_values_from_before_a_logical_type_keep_their_own_meaning(topics):
     assert topics.column(topic, "a") == ['"12.50"', "1.25", "7"]
 
 
+@pytest.mark.extended
 def test_long_that_a_later_double_would_round_is_kept(topics):
     topic = topics.new()
     for schema, value in ((record(a="long"), 2**53 + 1), (record(a="double"), 0.5)):
@@ -257,6 +259,7 @@ def test_messages_of_one_protobuf_file_share_the_table(topics):
     assert "no message at the path [4]" in table["_error"][2].as_py()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("schema", "body", "reason"),
     [
@@ -309,6 +312,7 @@ def test_json_schema_a_bare_string_and_keys_with_a_schema_are_decoded(topics):
     ]
 
 
+@pytest.mark.extended
 def test_empty_topic_has_the_columns_of_its_schema(topics):
     topic = topics.new()
     topics.register(f"{topic}-value", record(amount="double"))

@@ -64,6 +64,7 @@ def verdict_of_import(texts):
     return re.search(r"x \((\w+)\)", " ".join(found.notes()))[1].replace("timestamptz", "date")
 
 
+@pytest.mark.extended
 def test_query_and_import_give_generated_columns_the_same_verdict():
     draw, kinds = random.Random(1), set()
     for _ in range(80):

@@ -161,6 +161,7 @@ def sample_bytes(topics, wide):
     return fetched_bytes(topics, f"select _offset from {wide} limit 0")[1]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("where", "rows", "responses"),
     [
@@ -193,6 +194,7 @@ def test_topics_are_joined_with_each_other_and_with_a_file(topics, tmp_path):
     assert table.to_pylist() == [{"name": "Germany", "total": 5}]
 
 
+@pytest.mark.extended
 def test_query_restarts_for_values_beyond_the_sample(topics):
     ends = [{"n": 1}] * SAMPLE_ROWS
     topic = topics.new([*ends, {"n": 0.5, "late": 1}, *ends])
@@ -230,6 +232,7 @@ def test_session_is_in_utc_and_loads_no_extension(topics):
     assert list(table.to_pylist()[0].values()) == ["UTC", False, False]
 
 
+@pytest.mark.extended
 def test_topic_wins_over_a_file_of_its_name(topics, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "orders.csv").write_text("n\n1\n")
@@ -249,6 +252,7 @@ def test_name_that_needs_quotes_is_shown_with_them(topics, name):
         topics.sql(f"select * from {name} where true")
 
 
+@pytest.mark.extended
 def test_topics_that_differ_only_in_case_are_not_confused(topics):
     for name in ("twin", "Twin"):
         topics.new([{"name": name}], name=name)

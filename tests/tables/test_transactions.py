@@ -32,6 +32,7 @@ def commit(topics, *parts, aborts=False, **options):
         producer.abort_transaction() if aborts else producer.commit_transaction()
 
 
+@pytest.mark.extended
 def test_transaction_behind_an_open_one_is_read_whole_and_only_once(topics):
     topic, seen, position = topics.new(partitions=2), [], None
 
@@ -65,6 +66,7 @@ def test_query_has_a_transaction_in_all_of_its_topics(topics):
     assert sorted(rows["value"].to_pylist()) == [-5, 5]
 
 
+@pytest.mark.extended
 def test_latest_values_are_those_of_the_start_of_the_read(topics):
     topic = topics.new(partitions=2, configs=COMPACTED)
     commit(topics, (topic, 0, [(b"a", 5)]), (topic, 1, [(b"b", -5)]))

@@ -60,6 +60,7 @@ def is_empty(value: Any) -> bool:
     return any(not each or any(is_empty(one) for one in each) for each in lists)
 
 
+@pytest.mark.extended
 def test_every_version_of_every_request_gets_its_error_and_no_other() -> None:
     random = Random(1)
     wrong = []

@@ -169,6 +169,7 @@ async def test_topics_are_described_with_their_logs(broker: RunningBroker) -> No
 # --- Configs ------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_altered_setting_counts_at_once_and_survives_a_crash(
     own_broker: RunningBroker,
 ) -> None:
@@ -211,6 +212,7 @@ async def test_setting_that_a_broker_only_reads_at_its_start_is_not_altered(
     assert error.code == Error.INVALID_CONFIG
 
 
+@pytest.mark.extended
 async def test_setting_altered_for_all_brokers_is_what_a_partition_works_with(
     own_broker: RunningBroker,
 ) -> None:
@@ -290,6 +292,7 @@ async def test_broker_describes_its_directory(broker: RunningBroker) -> None:
     assert part.segments == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("code", "status"), [(errno.EIO, "NOT_SERVING"), (errno.ENOSPC, "SERVING")]
 )
@@ -310,6 +313,7 @@ async def test_directory_error_is_described_and_only_a_failure_fails_the_health_
     assert after.status == health_pb2.HealthCheckResponse.ServingStatus.Value(status)
 
 
+@pytest.mark.extended
 async def test_producer_ids_are_not_given_again_after_a_restart(own_broker: RunningBroker) -> None:
     first = await own_broker.log.InitProducerId(log_pb2.InitProducerIdRequest())
     await own_broker.crash_and_start()

@@ -112,6 +112,7 @@ async def test_a_large_request_makes_the_next_ones_take_turns_again() -> None:
     assert await being_read(process.calls(2)) == [True, False]
 
 
+@pytest.mark.extended
 async def test_medium_requests_wait_only_while_their_memory_is_overdrawn() -> None:
     calls = Process().calls(100, brings_records=False)
     for call in calls:
@@ -198,6 +199,7 @@ async def test_call_that_is_shed_as_its_message_arrives_does_not_copy_it() -> No
     await oldest.send(b"small")
 
 
+@pytest.mark.extended
 async def test_after_fast_growth_no_message_is_copied_until_the_memory_is_steady() -> None:
     process = Process()
     call, _ = process.calls(2, brings_records=False)

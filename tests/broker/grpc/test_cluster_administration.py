@@ -33,6 +33,7 @@ async def answer_of(watch: Any) -> cluster_pb2.WatchMetadataResponse:
     return answer
 
 
+@pytest.mark.extended
 async def test_watch_brings_the_whole_and_then_what_changed(broker: RunningBroker) -> None:
     watch = broker.cluster.WatchMetadata(cluster_pb2.WatchMetadataRequest())
     async with asyncio.timeout(10):

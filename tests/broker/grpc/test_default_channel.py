@@ -24,6 +24,7 @@ def read(partition, records, topic="web"):
     return PartitionFetched(TopicPartition(topic, partition), 0, records, 1, 1, 1, 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("structured", [False, True])
 async def test_full_responses_fit_a_default_channel(broker, structured):
     one_mib = batch(bytes(MIB - 72))
@@ -45,6 +46,7 @@ async def test_full_responses_fit_a_default_channel(broker, structured):
     assert streamed == [3, 1]
 
 
+@pytest.mark.extended
 async def test_granting_the_size_of_each_response_reads_small_batches_to_the_end(broker):
     await broker.append(*[batch(b"x")] * 300)
     stream = broker.fetch_stream()
@@ -62,6 +64,7 @@ async def test_granting_the_size_of_each_response_reads_small_batches_to_the_end
     assert offset == 300
 
 
+@pytest.mark.extended
 async def test_structured_stream_ends_when_its_credit_is_used_up(broker):
     await broker.append(*[batch(b"x")] * 300)
     opening = log_pb2.FetchStreamRequest(

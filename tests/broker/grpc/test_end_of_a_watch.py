@@ -52,6 +52,7 @@ async def test_status_is_given_when_the_message_under_way_has_passed() -> None:
     assert call.passed == 1
 
 
+@pytest.mark.extended
 async def test_client_that_has_ceased_to_read_is_not_waited_for_long() -> None:
     gate, call = Gate(), SlowCall()
     gate.open()

@@ -120,6 +120,7 @@ def commit(*offsets: tuple[str, int, int], **fields: object) -> groups_pb2.Commi
 # --- Membership -----------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_any_broker_names_the_coordinator(
     broker: RunningBroker, groups: GroupsAsyncStub
 ) -> None:
@@ -129,6 +130,7 @@ async def test_any_broker_names_the_coordinator(
     assert f"{found.host}:{found.port}" == str(broker.broker.grpc_address)
 
 
+@pytest.mark.extended
 async def test_member_that_joins_learns_what_to_read(groups: GroupsAsyncStub) -> None:
     answer = await Member(groups).join()
 
@@ -137,6 +139,7 @@ async def test_member_that_joins_learns_what_to_read(groups: GroupsAsyncStub) ->
     assert assigned(answer) == WEB_0_AND_1
 
 
+@pytest.mark.extended
 async def test_heartbeat_that_says_nothing_is_answered_with_nothing(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -146,6 +149,7 @@ async def test_heartbeat_that_says_nothing_is_answered_with_nothing(
     assert not (await member.beat()).HasField("assignment")
 
 
+@pytest.mark.extended
 async def test_member_that_says_everything_again_learns_everything_again(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -195,6 +199,7 @@ async def test_heartbeat_that_makes_no_sense_is_refused(groups: GroupsAsyncStub)
         assert await error_of(Member(groups).join(**fields)) is error, fields
 
 
+@pytest.mark.extended
 async def test_member_in_another_epoch_is_fenced(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()
@@ -203,6 +208,7 @@ async def test_member_in_another_epoch_is_fenced(groups: GroupsAsyncStub) -> Non
     assert await error_of(member.beat()) is FencedMemberEpochError
 
 
+@pytest.mark.extended
 async def test_member_that_left_is_unknown(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()
@@ -214,6 +220,7 @@ async def test_member_that_left_is_unknown(groups: GroupsAsyncStub) -> None:
 # --- Held heartbeats ------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_held_heartbeat_is_answered_at_its_time(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()
@@ -224,6 +231,7 @@ async def test_held_heartbeat_is_answered_at_its_time(groups: GroupsAsyncStub) -
     assert not answer.HasField("assignment")
 
 
+@pytest.mark.extended
 async def test_complete_heartbeat_waits_if_it_owns_its_assignment(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     joined = await member.join()
@@ -235,6 +243,7 @@ async def test_complete_heartbeat_waits_if_it_owns_its_assignment(groups: Groups
     assert assigned(answer) == WEB_0_AND_1
 
 
+@pytest.mark.extended
 async def test_complete_heartbeat_returns_at_once_if_it_lacks_a_partition(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -245,6 +254,7 @@ async def test_complete_heartbeat_returns_at_once_if_it_lacks_a_partition(
         assert assigned(await member.join(max_wait_ms=20_000)) == WEB_0_AND_1
 
 
+@pytest.mark.extended
 async def test_held_heartbeat_is_answered_when_there_is_a_change(groups: GroupsAsyncStub) -> None:
     one, other = Member(groups), Member(groups)
     await one.join()
@@ -255,6 +265,7 @@ async def test_held_heartbeat_is_answered_when_there_is_a_change(groups: GroupsA
         assert assigned(await held) in ([("web", [0])], [("web", [1])])
 
 
+@pytest.mark.extended
 async def test_held_heartbeat_is_answered_when_another_one_comes(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()
@@ -265,6 +276,7 @@ async def test_held_heartbeat_is_answered_when_another_one_comes(groups: GroupsA
         assert not (await held).HasField("assignment")
 
 
+@pytest.mark.extended
 async def test_member_that_is_removed_while_its_heartbeat_is_held_learns_it(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -280,6 +292,7 @@ async def test_member_that_is_removed_while_its_heartbeat_is_held_learns_it(
     assert held.exception() is None or await error_of(held) is UnknownMemberIdError
 
 
+@pytest.mark.extended
 async def test_client_that_goes_away_leaves_no_heartbeat_behind(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -296,6 +309,7 @@ async def test_client_that_goes_away_leaves_no_heartbeat_behind(
 # --- Offsets --------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_what_is_committed_comes_back(groups: GroupsAsyncStub) -> None:
     request = groups_pb2.CommitOffsetsRequest(group_id="mine")
     request.partitions.add(topic="web", partition=1, offset=7, leader_epoch=0, metadata="half")
@@ -310,6 +324,7 @@ async def test_what_is_committed_comes_back(groups: GroupsAsyncStub) -> None:
     assert found.commit_timestamp_ms > 0
 
 
+@pytest.mark.extended
 async def test_what_was_not_committed_has_no_offset(groups: GroupsAsyncStub) -> None:
     request = groups_pb2.FetchOffsetsRequest(group_id="mine")
     request.partitions.add(topic="web", partition=0)
@@ -319,6 +334,7 @@ async def test_what_was_not_committed_has_no_offset(groups: GroupsAsyncStub) -> 
     assert not found.HasField("leader_epoch")
 
 
+@pytest.mark.extended
 async def test_partition_that_is_not_there_is_refused_and_the_others_are_committed(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -331,6 +347,7 @@ async def test_partition_that_is_not_there_is_refused_and_the_others_are_committ
     ]
 
 
+@pytest.mark.extended
 async def test_metadata_that_is_too_long_is_refused(groups: GroupsAsyncStub) -> None:
     request = commit(("web", 0, 1))
     request.partitions[0].metadata = "x" * 11
@@ -339,6 +356,7 @@ async def test_metadata_that_is_too_long_is_refused(groups: GroupsAsyncStub) -> 
     assert answer.partitions[0].error.code == OffsetMetadataTooLargeError.code
 
 
+@pytest.mark.extended
 async def test_group_with_members_takes_commits_from_them_only(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()
@@ -352,6 +370,7 @@ async def test_group_with_members_takes_commits_from_them_only(groups: GroupsAsy
     assert await error_of(by_another) is StaleMemberEpochError
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "ask",
     [
@@ -379,6 +398,7 @@ async def test_too_many_partitions_at_once_are_refused(
     assert await error_of(ask(groups, PARTITIONS_PER_REQUEST_MAX + 1)) is InvalidRequestError
 
 
+@pytest.mark.extended
 async def test_offsets_are_forgotten_unless_a_member_reads_the_topic(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -399,6 +419,7 @@ async def test_offsets_are_forgotten_unless_a_member_reads_the_topic(
 # --- Groups ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_groups_are_listed_by_state_and_type(groups: GroupsAsyncStub) -> None:
     await Member(groups).join()
 
@@ -436,6 +457,7 @@ async def test_group_is_described_with_what_its_members_read(groups: GroupsAsync
     assert [(each.topic, list(each.partitions)) for each in only.assignment.topics] == WEB_0_AND_1
 
 
+@pytest.mark.extended
 async def test_group_that_is_not_there_is_neither_described_nor_deleted(
     groups: GroupsAsyncStub,
 ) -> None:
@@ -446,6 +468,7 @@ async def test_group_that_is_not_there_is_neither_described_nor_deleted(
     assert await error_of(deleting) is GroupIdNotFoundError
 
 
+@pytest.mark.extended
 async def test_group_is_deleted_when_its_members_are_gone(groups: GroupsAsyncStub) -> None:
     member = Member(groups)
     await member.join()

@@ -54,9 +54,11 @@ async def told(port: int) -> set[tuple[str, int]]:
     return {(answer.host, answer.port) for answer in answers}
 
 
+@pytest.mark.extended
 async def test_client_from_inside_learns_the_address_inside(networks: TwoNetworks) -> None:
     assert await told(networks.inside) == {("broker-0", 7092)}
 
 
+@pytest.mark.extended
 async def test_client_from_outside_learns_the_address_outside(networks: TwoNetworks) -> None:
     assert await told(networks.outside) == {("example.org", 443)}

@@ -119,6 +119,7 @@ async def test_partition_that_does_not_exist_is_unknown(
     assert response.partitions[0].error.retriable
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("request_", "code"),
     [
@@ -170,6 +171,7 @@ async def test_document_of_40_mb_goes_in_and_comes_out(own_broker: RunningBroker
 # --- ProduceStream ------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_stream_answers_in_the_order_of_its_requests(broker: RunningBroker) -> None:
     requests = [produce((n % 2, batch()), correlation_id=n) for n in range(100)]
 
@@ -181,6 +183,7 @@ async def test_stream_answers_in_the_order_of_its_requests(broker: RunningBroker
     ]
 
 
+@pytest.mark.extended
 async def test_stream_appends_before_it_is_answered(own_broker: RunningBroker) -> None:
     await own_broker.create_topic("web", partitions=2)
     own_broker.disk.hold()
@@ -463,6 +466,7 @@ async def test_half_a_producer_is_refused(broker: RunningBroker) -> None:
 # --- The disk ------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_what_was_acknowledged_is_there_after_a_power_failure(
     own_broker: RunningBroker,
 ) -> None:
@@ -476,6 +480,7 @@ async def test_what_was_acknowledged_is_there_after_a_power_failure(
     assert (await own_broker.append()).base_offset == 5
 
 
+@pytest.mark.extended
 async def test_clean_restart_keeps_everything_even_without_acks(own_broker: RunningBroker) -> None:
     await own_broker.create_topic("web", partitions=2)
     await own_broker.log.Produce(produce((0, batch()), acks=0))
@@ -486,6 +491,7 @@ async def test_clean_restart_keeps_everything_even_without_acks(own_broker: Runn
     assert bases(await own_broker.fetch()) == [0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("operation", "number"), [("append", errno.ENOSPC), ("append", errno.EIO), ("sync", errno.EIO)]
 )
@@ -508,6 +514,7 @@ async def test_failing_disk_is_reported_and_stops_writes_until_a_restart(
     assert (await own_broker.append(partition=1)).error.code == Error.NONE
 
 
+@pytest.mark.extended
 async def test_request_that_omits_acks_waits_for_the_disk(own_broker: RunningBroker) -> None:
     await own_broker.create_topic("web", partitions=2)
     omitted = produce((0, batch()))

@@ -51,6 +51,7 @@ async def test_broker_names_its_cluster_on_all_channels(module_broker):
     assert control.channels.cluster_id() == control.quorum_channels.cluster_id() == own
 
 
+@pytest.mark.extended
 async def test_schema_registry_rejects_a_request_for_another_cluster():
     running = await RunningBroker(schema__registry__listen="127.0.0.1:0").start()
     try:

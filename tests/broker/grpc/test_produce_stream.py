@@ -50,6 +50,7 @@ async def test_requests_are_appended_without_waiting_for_acknowledgements(
     assert (await first).correlation_id == 0
 
 
+@pytest.mark.extended
 async def test_unanswered_bytes_are_bounded(running: Server, log: Any) -> None:
     running.logs.acknowledging.clear()
     size_bytes = 4 << 20

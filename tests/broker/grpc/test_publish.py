@@ -66,6 +66,7 @@ async def test_stream_responds_in_order_until_a_request_fails(broker):
     assert (await broker.log_ends())["web-0"] == 2
 
 
+@pytest.mark.extended
 async def test_last_five_requests_can_be_repeated_after_a_restart(broker):
     numbers = [1, 2, 2**31 - 1, 2**31, 2**31 + 7, 2**46 - 2]
     first = [await publish(broker, b"a", b"%d" % each, sequence=each) for each in numbers]
@@ -89,6 +90,7 @@ async def test_used_number_is_rejected_for_other_records(broker):
     assert await refusal(publish(broker, b"a", sequence=4)) == CONFLICT
 
 
+@pytest.mark.extended
 async def test_repeat_is_recognised_after_recompression_but_not_after_deletion(broker):
     await broker.create_topic("packed", partitions=1, compression_type="gzip")
     fields = {"topic": "packed", "sequence": 1}
@@ -101,6 +103,7 @@ async def test_repeat_is_recognised_after_recompression_but_not_after_deletion(b
     assert await refusal(publish(broker, bytes(500), **fields)) == CONFLICT
 
 
+@pytest.mark.extended
 async def test_repeat_with_its_partition_count_is_unaffected_by_new_partitions(broker):
     values = [b"%d" % number for number in range(8)]
     first = await publish(broker, *values, sequence=1, partition_count=1)
@@ -119,6 +122,7 @@ async def test_missing_partition_is_not_found(broker):
     assert (await refusal(publish(broker, b"a", partition=1)))[0] is grpc.StatusCode.NOT_FOUND
 
 
+@pytest.mark.extended
 async def test_producer_may_not_use_the_id_of_a_publisher(broker):
     builder = BatchBuilder(producer_id=PUBLISHER_ID_MIN, producer_epoch=0, base_sequence=0)
     builder.append(key=None, value=b"a", timestamp_ms=NOW_MS)

@@ -48,6 +48,7 @@ async def come_and_go(broker):
     await broker.topics.DeleteTopics(topics_pb2.DeleteTopicsRequest(names=["web"]))
 
 
+@pytest.mark.extended
 async def test_topics_subscriptions_calls_and_connections_need_no_garbage_collection(broker):
     gc.collect()
     before = census() + Counter(Partition=1)  # of the groups' offsets

@@ -30,6 +30,7 @@ def items_of(message: Message) -> int:
     return sum(1 + items_of(item) for each in lists for item in each)
 
 
+@pytest.mark.extended
 @given(st.lists(PARTITIONS, max_size=4), st.integers(0, 200))
 def test_items_are_those_that_protobuf_parses(partitions, repeats):
     long_lists = {"records": [{"headers": [{"key": "k" * n} for n in range(repeats)]}] * repeats}

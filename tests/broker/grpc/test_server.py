@@ -130,6 +130,7 @@ class HangingTopics:
         await asyncio.Event().wait()
 
 
+@pytest.mark.extended
 async def test_interrupted_call_ends_with_a_retriable_error_that_has_the_reason():
     gate, topics = Gate(), HangingTopics()
     server = new_server(ListedLogs(), gate, topics=topics)

@@ -23,6 +23,7 @@ async def world():
     await world.stop()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("topic", "rack"),
     [("x" * TOPIC_NAME_CHARACTERS_MAX, "east"), ("web", "x" * 200_000)],

@@ -78,6 +78,7 @@ def test_nothing_read_is_one_empty_part() -> None:
     assert (part.records, part.next_offset, part.error) == ([], 5, None)
 
 
+@pytest.mark.extended
 def test_record_that_is_too_large_is_an_error_after_those_before_it() -> None:
     (part,) = results(parts_of(read(batch(1, DECODED_RECORD_BYTES_MAX, 1), next_offset=3)))
 
@@ -162,6 +163,7 @@ async def test_batch_that_expands_to_many_messages_can_be_read(broker: RunningBr
     assert offsets == list(range(30))
 
 
+@pytest.mark.extended
 async def test_many_structured_records_are_built_in_order(broker: RunningBroker) -> None:
     requests = [
         log_pb2.ProduceRequest(
@@ -194,6 +196,7 @@ async def test_record_too_large_for_a_message_says_how_to_get_it(broker: Running
     assert plain.next_offset == 1
 
 
+@pytest.mark.extended
 async def test_stream_drops_a_partition_whose_records_cannot_be_sent(
     broker: RunningBroker,
 ) -> None:

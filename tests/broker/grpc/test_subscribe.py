@@ -89,6 +89,7 @@ async def test_a_successor_gets_exactly_the_unacknowledged_records(broker):
     assert await second.code() is grpc.StatusCode.OK
 
 
+@pytest.mark.extended
 async def test_a_queue_starts_at_the_earliest_record_and_repeats_only_retries(broker):
     await publish(broker, b"done", b"again", b"bad")
     stream = await subscribe(broker, queue=True)

@@ -36,6 +36,7 @@ def bootstrap(judge):
         yield cluster.bootstrap
 
 
+@pytest.mark.extended
 @pytest.mark.integration
 @pytest.mark.parametrize("number", range(24))
 def test_answer_is_that_of_duckdb_on_the_source(judge, bootstrap, number):

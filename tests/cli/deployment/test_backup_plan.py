@@ -41,6 +41,7 @@ def test_plan_without_backups_has_no_secrets_for_them():
     assert b"backup_secrets" not in (plan_directory() / "a.join").read_bytes()
 
 
+@pytest.mark.extended
 def test_later_plans_keep_the_keys_whatever_the_environment_has(monkeypatch):
     plan("a", "--backups", URL, "--backup-keep", "7d")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "of-another-project")
@@ -55,6 +56,7 @@ def test_keys_are_not_in_the_file_that_everyone_on_a_server_can_read():
     assert b"very-secret" not in installed(plan("a", "--backups", URL))
 
 
+@pytest.mark.extended
 def test_ending_backups_forgets_the_keys():
     plan("a", "--backups", URL)
 

@@ -74,6 +74,7 @@ async def redundancy(admin, servers):
     }
 
 
+@pytest.mark.extended
 async def test_each_installed_server_adds_the_redundancy_that_it_allows(admin, servers):
     found = [await redundancy(admin, servers)]
     for _ in range(3):
@@ -95,6 +96,7 @@ async def test_repeated_installation_finishes_a_growth_that_was_interrupted(admi
     assert await redundancy(admin, servers) == REDUNDANT
 
 
+@pytest.mark.extended
 async def test_cluster_grow_ends_with_the_same_redundancy(admin, servers):
     for _ in range(2):
         servers.start_another()

@@ -74,6 +74,7 @@ def test_only_the_first_broker_founds_and_all_belong_to_the_cluster(server):
     assert server.layout.joining.exists()
 
 
+@pytest.mark.extended
 def test_repeated_installation_keeps_the_data_and_renews_the_certificates(server):
     server.prepare("--new")
     meta, certificate = server.layout.directory(100), server.layout.credential("broker-100")
@@ -87,6 +88,7 @@ def test_repeated_installation_keeps_the_data_and_renews_the_certificates(server
     assert server.layout.installed().brokers == 2
 
 
+@pytest.mark.extended
 def test_founding_continues_after_some_directories_were_created(server):
     server.prepare("--new")
     server.layout.installation.unlink()
@@ -104,6 +106,7 @@ def test_first_server_without_new_is_told_to_add_it(server, names):
     assert not list(server.layout.data.iterdir())
 
 
+@pytest.mark.extended
 def test_first_round_of_a_new_ca_replaces_only_expired_certificates(server):
     plan("--days", "1")
     server.prepare("--new")
@@ -120,6 +123,7 @@ def test_first_round_of_a_new_ca_replaces_only_expired_certificates(server):
     assert certificate.read_text() != before
 
 
+@pytest.mark.extended
 def test_keys_are_private_and_the_password_is_not_stored(server):
     server.prepare("--new")
 
@@ -143,6 +147,7 @@ def test_old_plan_founds_no_cluster(server):
     assert_rejected(server, "--new is accepted only for 7 days")
 
 
+@pytest.mark.extended
 def test_older_join_file_is_rejected(server):
     older = join_file_of(server.name)
     plan()
@@ -152,6 +157,7 @@ def test_older_join_file_is_rejected(server):
         server.install(join=older)
 
 
+@pytest.mark.extended
 def test_data_of_another_cluster_is_left_alone(server, workstation):
     server.prepare("--new")
     before = server.layout.authorities.read_text()
@@ -206,6 +212,7 @@ def test_clock_may_differ_from_a_peer_by_a_minute():
         checks.check_clock_of_peer("a", "b", -61_000)
 
 
+@pytest.mark.extended
 def test_slow_disk_is_reported_and_a_far_too_slow_one_is_rejected(server, capsys):
     server.sync_ms = 600
     assert_rejected(server, "too slow for a cluster")
@@ -250,6 +257,7 @@ def test_cores_and_memory_limit_the_brokers(cores, memory_bytes, brokers):
     assert brokers_that_fit(cores=cores, memory_bytes=memory_bytes) == brokers
 
 
+@pytest.mark.extended
 def test_new_plan_gives_a_large_server_four_brokers(tmp_path, names):
     plan(*names)
     server = InterruptedServer(tmp_path / "server", names[0])
@@ -260,6 +268,7 @@ def test_new_plan_gives_a_large_server_four_brokers(tmp_path, names):
     assert server.layout.installed().brokers == 4
 
 
+@pytest.mark.extended
 def test_plan_of_an_earlier_release_gives_a_large_server_all_brokers_that_fit(tmp_path, names):
     plan(*names)
     server = InterruptedServer(tmp_path / "server", names[0])

@@ -28,6 +28,7 @@ def run_history(seed):
     return site
 
 
+@pytest.mark.extended
 def test_nothing_withdrawn_returns_and_the_advice_leads_to_an_installed_plan():
     sites = [run_history(seed) for seed in SEEDS]
 

@@ -114,6 +114,7 @@ def test_trial_without_a_unit_does_not_judge_what_brokers_have_written(server, m
         run_server(server.layout)
 
 
+@pytest.mark.extended
 def test_brokers_may_listen_only_on_the_address_of_their_name(server):
     assert error_of(checks.check_addresses, server.layout.installed(), server) is None
 

@@ -42,6 +42,7 @@ def test_profile_is_pinned_and_has_the_password_of_the_join_files(workstation):
     assert values["ssl_ca_location"].read_text() == join.cluster.authorities
 
 
+@pytest.mark.extended
 def test_repeating_restores_the_profile_and_renews_the_certificates(workstation, capsys):
     plan("a")
     profile, first = (workstation / "prod.toml").read_text(), join_file_of("a")
@@ -55,6 +56,7 @@ def test_repeating_restores_the_profile_and_renews_the_certificates(workstation,
     assert "--new" not in capsys.readouterr().out.partition("Install it")[2]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("correction", ["", "b --remove bb", "--brokers 2"])
 def test_corrected_first_plan_says_how_to_create_the_cluster(workstation, capsys, correction):
     plan("a", "bb", "c")
@@ -75,6 +77,7 @@ def test_restored_cluster_is_never_said_to_need_creating(workstation, capsys):
     assert "--new" not in capsys.readouterr().out
 
 
+@pytest.mark.extended
 def test_command_with_a_corrected_name_says_that_the_old_one_stays(workstation, capsys):
     plan("a", "bb", "c")
 
@@ -83,6 +86,7 @@ def test_command_with_a_corrected_name_says_that_the_old_one_stays(workstation, 
     assert re.search(r"still has bb\. .*--remove", capsys.readouterr().out)
 
 
+@pytest.mark.extended
 def test_replacing_the_first_server_says_that_the_plan_cannot_create_a_cluster(workstation, capsys):
     plan("aa", "b", "c")
     capsys.readouterr()
@@ -114,6 +118,7 @@ def test_profile_without_a_plan_is_not_overwritten(workstation, capsys):
     assert "use --recover if the plan is lost" in capsys.readouterr().err
 
 
+@pytest.mark.extended
 def test_recovery_keeps_the_cluster_and_can_be_repeated(workstation):
     plan("a", "b")
     before, wanted = join_file_of("a"), Wanted(name="prod", days=9, recover_from=installed_on("b"))
@@ -128,6 +133,7 @@ def test_recovery_keeps_the_cluster_and_can_be_repeated(workstation):
     assert join.keeps_credentials
 
 
+@pytest.mark.extended
 def test_recovery_does_not_replace_the_plan_of_another_cluster(workstation):
     plan("a")
     other = installed_on("a")
@@ -171,6 +177,7 @@ def texts_in(value, path=()):
             yield from texts_in(value[key], (*path, key))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("added", ["\n", "\nExecStart=/bin/sh\n", "/../x"])
 def test_no_text_of_a_join_file_takes_anything_else(added, workstation):
     plan("a", "b", "c", "--shared-name", "all")

@@ -52,6 +52,7 @@ def test_broker_that_is_open_to_other_machines_says_so_and_what_to_do(tmp_path: 
         assert "ssl.ca.location ('ottla certs create' creates the files)" in warning
 
 
+@pytest.mark.extended
 def test_broker_that_may_not_be_open_refuses_to_start_and_names_both_remedies(tmp_path):
     settings = ["grpc.listen=0.0.0.0:0", "http.listen=127.0.0.1:0", "listeners="]
     done = subprocess.run(

@@ -215,6 +215,7 @@ async def test_broker_is_described_with_its_directories(cluster: FakeCluster, ad
     )
 
 
+@pytest.mark.extended
 async def test_offsets_are_found_by_place_and_by_time(trio: FakeCluster) -> None:
     await fill(trio, 30, partition=0)
     await fill(trio, 30, partition=1)
@@ -237,6 +238,7 @@ async def test_offsets_are_found_at_a_leader_that_was_elected_since(trio: FakeCl
         assert (await admin.list_offsets({WEB_0: LATEST}))[WEB_0].offset == 30
 
 
+@pytest.mark.extended
 async def test_records_are_deleted_at_their_leaders(trio: FakeCluster) -> None:
     await fill(trio, 30, partition=0)
     await fill(trio, 30, partition=1)

@@ -74,6 +74,7 @@ async def admin(proxy):
         await broker.end()
 
 
+@pytest.mark.extended
 async def test_deletion_of_a_topic_succeeds(admin, proxy):
     proxy.lose("DeleteTopics")
 
@@ -82,6 +83,7 @@ async def test_deletion_of_a_topic_succeeds(admin, proxy):
     assert await admin.list_topics() == []
 
 
+@pytest.mark.extended
 async def test_missing_topic_is_an_error_if_no_attempt_can_have_deleted_it(admin, proxy):
     proxy.lost["DeleteTopics"] = NotControllerError("nothing was changed")
 
@@ -89,6 +91,7 @@ async def test_missing_topic_is_an_error_if_no_attempt_can_have_deleted_it(admin
         await admin.delete_topics(["other"])
 
 
+@pytest.mark.extended
 async def test_deletion_of_a_group_succeeds(admin, proxy):
     await admin.alter_group_offsets("billing", {TopicPartition("web", 0): 0})
     proxy.lose("DeleteGroup")
@@ -98,6 +101,7 @@ async def test_deletion_of_a_group_succeeds(admin, proxy):
     assert not await admin.list_groups()
 
 
+@pytest.mark.extended
 async def test_deletion_of_a_user_succeeds(admin, proxy):
     await admin.set_password("ann", "correct horse")
     proxy.lose("AlterUsers")
@@ -107,6 +111,7 @@ async def test_deletion_of_a_user_succeeds(admin, proxy):
     assert not await admin.list_users()
 
 
+@pytest.mark.extended
 async def test_deletion_of_rules_returns_those_that_the_first_attempt_has_deleted(admin, proxy):
     await admin.create_acls([rule("read topic")])
     proxy.lose("DeleteAcls")
@@ -122,6 +127,7 @@ async def test_unregistering_succeeds_if_the_broker_is_gone_at_the_retry(admin, 
     assert 7 not in [each.broker_id for each in (await admin.describe_cluster()).brokers]
 
 
+@pytest.mark.extended
 async def test_error_for_an_existing_topic_names_the_earlier_attempt(admin, proxy):
     proxy.lose("CreateTopics")
 

@@ -101,6 +101,7 @@ def test_callback_is_called_once_the_record_is_settled(served: ServedCluster) ->
     assert handles == [handle]
 
 
+@pytest.mark.extended
 def test_send_waits_for_memory(served: ServedCluster) -> None:
     with Producer(served.bootstrap, batch_size=1_000, buffer_memory=3_000) as producer:
         for _ in range(500):
@@ -166,6 +167,7 @@ def test_call_fails_if_its_client_never_stays_connected(call):
         call(Disconnected("127.0.0.1:1"))
 
 
+@pytest.mark.extended
 def test_producer_is_not_paused_while_a_record_waits(served: ServedCluster) -> None:
     served.do(lambda cluster: cluster.brokers[0].intake.clear())
     with Producer(served.bootstrap) as producer:
@@ -203,6 +205,7 @@ def test_threads_share_a_producer(served: ServedCluster) -> None:
         assert own == list(range(500))
 
 
+@pytest.mark.extended
 def test_lost_acknowledgement_and_restart_neither_lose_nor_repeat(served: ServedCluster) -> None:
     served.do(lambda cluster: setattr(cluster, "plan", iter([None, Fault.LOSE_ACK])))
     with Producer(served.bootstrap, batch_size=500, retry_backoff_ms=2) as producer:
@@ -241,6 +244,7 @@ def test_missing_broker_is_an_error_and_leaves_nothing_running() -> None:
     assert "ottla-client" not in {thread.name for thread in threading.enumerate()}
 
 
+@pytest.mark.extended
 def test_producer_that_is_not_stopped_delivers_when_the_interpreter_exits(
     served: ServedCluster,
 ) -> None:

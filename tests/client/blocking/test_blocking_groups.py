@@ -64,6 +64,7 @@ class Listener(RebalanceListener):
         self.told.append(f"lost {len(partitions)}")
 
 
+@pytest.mark.extended
 def test_records_that_wait_in_the_thread_are_read_by_the_member_that_gets_the_partition() -> None:
     with ServedCluster() as served:
         served.do(lambda cluster: cluster.create("web", 2))
@@ -84,6 +85,7 @@ def test_records_that_wait_in_the_thread_are_read_by_the_member_that_gets_the_pa
     assert [record.offset for record in taken] == [0, 1, 2, 3, 4]
 
 
+@pytest.mark.extended
 def test_partition_with_a_record_in_hand_stays() -> None:
     with ServedCluster() as served:
         _fill(served, 5)
@@ -95,6 +97,7 @@ def test_partition_with_a_record_in_hand_stays() -> None:
             assert one.getone().offset == 1
 
 
+@pytest.mark.extended
 def test_piece_that_was_not_handed_out_is_not_committed() -> None:
     with ServedCluster() as served:
         served.do(lambda cluster: cluster.create("web", 2))
@@ -112,6 +115,7 @@ def test_piece_that_was_not_handed_out_is_not_committed() -> None:
         }
 
 
+@pytest.mark.extended
 def test_application_that_takes_waiting_records_one_by_one_is_not_overdue() -> None:
     with ServedCluster() as served:
         _fill(served, 20)
@@ -131,6 +135,7 @@ def test_application_that_takes_waiting_records_one_by_one_is_not_overdue() -> N
     assert told == ["assigned 1"] or stood_still
 
 
+@pytest.mark.extended
 def test_application_that_does_not_come_back_is_waited_for() -> None:
     with ServedCluster() as served:
         _fill(served, 5)
@@ -158,6 +163,7 @@ def test_seeking_drops_what_waits_in_the_thread() -> None:
             assert consumer.position(WEB_0) == 8
 
 
+@pytest.mark.extended
 def test_partition_that_was_paused_and_lost_is_read_when_it_comes_back() -> None:
     with ServedCluster() as served:
         _fill(served, 5)
@@ -172,6 +178,7 @@ def test_partition_that_was_paused_and_lost_is_read_when_it_comes_back() -> None
             assert consumer.getone().offset == 0
 
 
+@pytest.mark.extended
 def test_member_that_was_lost_learns_it_when_it_commits() -> None:
     with ServedCluster() as served:
         _fill(served, 5)
@@ -186,6 +193,7 @@ def test_member_that_was_lost_learns_it_when_it_commits() -> None:
                 consumer.commit()
 
 
+@pytest.mark.extended
 def test_listener_uses_the_consumer_from_its_own_thread() -> None:
     class Using(Listener):
         def on_partitions_assigned(self, partitions: Sequence[TopicPartition]) -> None:
@@ -210,6 +218,7 @@ def test_listener_uses_the_consumer_from_its_own_thread() -> None:
         assert committed(served) == {WEB_0: 4}
 
 
+@pytest.mark.extended
 def test_blocking_member_commits_what_it_was_done_with() -> None:
     with ServedCluster() as served:
         _fill(served, 10)
@@ -231,6 +240,7 @@ def test_blocking_member_commits_what_it_was_done_with() -> None:
     assert again.offset == 3
 
 
+@pytest.mark.extended
 def test_blocking_member_that_fails_reads_the_record_again() -> None:
     with ServedCluster() as served:
         _fill(served, 10)

@@ -52,6 +52,7 @@ def run(served, program):
     return ended, served.do(lambda fake: fake.topics["web"][0].committed_values())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("program", "stored"),
     [
@@ -68,6 +69,7 @@ def test_exit_with_a_failed_record_prints_it_and_has_status_120(served, program,
     assert (ended.returncode, values) == (120, stored)
 
 
+@pytest.mark.extended
 def test_failed_exit_still_writes_the_files_of_the_program(served, tmp_path):
     path = tmp_path / "file"
     ended, _ = run(served, f"file = open({str(path)!r}, 'w'); file.write('kept'); send(b'bad')")
@@ -75,12 +77,14 @@ def test_failed_exit_still_writes_the_files_of_the_program(served, tmp_path):
     assert (ended.returncode, path.read_text()) == (120, "kept")
 
 
+@pytest.mark.extended
 def test_child_of_multiprocessing_delivers_after_its_last_thread(served):
     ended, values = run(served, "in_child(late)")
 
     assert (ended.returncode, values) == (0, [b"a", b"b"]), ended.stderr
 
 
+@pytest.mark.extended
 def test_failure_before_a_fork_is_reported_only_by_the_parent(served):
     program = "p = send(b'bad')\nif not os.fork(): p.flush(); sys.exit()\nprint(os.wait()[1])"
     ended, _ = run(served, program)

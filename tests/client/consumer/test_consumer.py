@@ -61,6 +61,7 @@ def offsets(records: list[ConsumerRecord]) -> list[int]:
     return [record.offset for record in records]
 
 
+@pytest.mark.extended
 async def test_records_are_read_from_the_beginning_to_the_end(cluster: FakeCluster) -> None:
     await fill(cluster, 2_000)
     async with reading(cluster, "web") as consumer:
@@ -98,6 +99,7 @@ async def test_iteration_yields_record_after_record(cluster: FakeCluster) -> Non
     assert seen == list(range(700))
 
 
+@pytest.mark.extended
 async def test_iteration_over_pieces_keeps_partitions_apart(trio: FakeCluster) -> None:
     for partition in range(3):
         await fill(trio, 300, partition=partition)
@@ -136,6 +138,7 @@ async def test_getmany_returns_no_more_than_asked_for(cluster: FakeCluster) -> N
     assert (len(first[WEB_0]), offsets(second[WEB_0])) == (30, list(range(30, 37)))
 
 
+@pytest.mark.extended
 async def test_partitions_take_turns(cluster: FakeCluster) -> None:
     cluster.create("web", 2)
     await fill(cluster, 200, partition=0)
@@ -168,6 +171,7 @@ async def test_partition_that_is_added_later_is_read_from_its_beginning(
     assert [(record.partition, record.offset) for record in records] == [(1, n) for n in range(5)]
 
 
+@pytest.mark.extended
 async def test_assigned_partitions_are_read_and_no_others(trio: FakeCluster) -> None:
     for partition in range(3):
         await fill(trio, 10, partition=partition)
@@ -178,6 +182,7 @@ async def test_assigned_partitions_are_read_and_no_others(trio: FakeCluster) -> 
     assert {record.partition for record in records} == {1}
 
 
+@pytest.mark.extended
 async def test_partition_that_stays_assigned_keeps_its_place(trio: FakeCluster) -> None:
     await fill(trio, 20, partition=1)
     async with reading(trio) as consumer:
@@ -212,6 +217,7 @@ async def test_position_is_looked_up_for_a_partition_that_was_just_assigned(
         assert await consumer.position(WEB_0) == 50
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("target", [0, 17, 499, 500, 900])
 async def test_seek_goes_to_exactly_that_record_however_much_was_fetched_ahead(
     cluster: FakeCluster, target: int
@@ -225,6 +231,7 @@ async def test_seek_goes_to_exactly_that_record_however_much_was_fetched_ahead(
         assert offsets(await take(consumer, 100)) == list(range(target, target + 100))
 
 
+@pytest.mark.extended
 async def test_seek_during_prefetch_drops_what_was_under_way(cluster: FakeCluster) -> None:
     await fill(cluster, 3_000)
     async with reading(cluster, "web", max_partition_fetch_bytes=500) as consumer:
@@ -237,6 +244,7 @@ async def test_seek_during_prefetch_drops_what_was_under_way(cluster: FakeCluste
             assert offsets(await take(consumer, 50)) == expected
 
 
+@pytest.mark.extended
 async def test_seek_of_one_partition_leaves_the_others_where_they_are(
     cluster: FakeCluster,
 ) -> None:
@@ -282,6 +290,7 @@ async def test_pause_keeps_the_position_and_hands_out_nothing(cluster: FakeClust
         assert offsets(await take(consumer, 300)) == list(range(10, 310))
 
 
+@pytest.mark.extended
 async def test_paused_partition_does_not_hold_the_others_up(cluster: FakeCluster) -> None:
     cluster.create("web", 2)
     await fill(cluster, 2_000, partition=0)
@@ -297,6 +306,7 @@ async def test_paused_partition_does_not_hold_the_others_up(cluster: FakeCluster
         assert offsets(await take(consumer, 2_000)) == list(range(2_000))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("budget", "keeps"), [(1_000_000, True), (4_000, False)])
 async def test_paused_partition_keeps_no_more_than_half_of_the_budget(
     cluster: FakeCluster, budget: int, *, keeps: bool
@@ -314,6 +324,7 @@ async def test_paused_partition_keeps_no_more_than_half_of_the_budget(
         assert offsets(await take(consumer, 300)) == list(range(300))
 
 
+@pytest.mark.extended
 async def test_seek_while_paused_holds_after_the_pause(cluster: FakeCluster) -> None:
     await fill(cluster, 1_000)
     async with reading(cluster, "web", max_partition_fetch_bytes=500) as consumer:
@@ -325,6 +336,7 @@ async def test_seek_while_paused_holds_after_the_pause(cluster: FakeCluster) -> 
         assert offsets(await take(consumer, 20)) == list(range(3, 23))
 
 
+@pytest.mark.extended
 async def test_no_more_is_fetched_than_the_budget(cluster: FakeCluster) -> None:
     await fill(cluster, 5_000)
     async with reading(
@@ -369,6 +381,7 @@ async def test_offsets_are_found_by_time(cluster: FakeCluster) -> None:
     assert (found, nothing) == ({WEB_0: (12, 1_012)}, {WEB_0: None})
 
 
+@pytest.mark.extended
 async def test_partition_that_does_not_exist_is_an_error(cluster: FakeCluster) -> None:
     async with reading(cluster, request_timeout_ms=1_000) as consumer:
         with pytest.raises(UnknownTopicOrPartitionError, match="no partition 7"):
@@ -395,6 +408,7 @@ async def test_position_that_deletion_has_overtaken_skips_nothing_that_is_left(
         assert offsets(await take(consumer, 5)) == [40, 41, 42, 43, 44]
 
 
+@pytest.mark.extended
 async def test_what_was_fetched_before_a_reset_is_still_handed_out(cluster: FakeCluster) -> None:
     await fill(cluster, 100)
     async with reading(cluster, "web") as consumer:
@@ -440,6 +454,7 @@ async def test_without_a_policy_a_position_that_is_gone_is_an_error(cluster: Fak
         assert (await consumer.getone()).offset == 40
 
 
+@pytest.mark.extended
 async def test_without_a_policy_a_partition_needs_a_position(cluster: FakeCluster) -> None:
     async with reading(cluster, auto_offset_reset="none") as consumer:
         consumer.assign([WEB_0])
@@ -487,6 +502,7 @@ async def test_consumer_is_used_between_start_and_stop_only(cluster: FakeCluster
         consumer.assignment()
 
 
+@pytest.mark.extended
 async def test_getmany_that_is_cancelled_loses_no_record(cluster: FakeCluster) -> None:
     async with reading(cluster, "web") as consumer:
         for _ in range(20):

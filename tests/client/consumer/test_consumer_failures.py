@@ -29,6 +29,7 @@ OFFSET_NOT_AVAILABLE = Refusal(78)
 OUT_OF_RANGE = Refusal(1)
 
 
+@pytest.mark.extended
 async def test_reading_goes_on_at_the_exact_offset_after_a_dropped_stream(
     cluster: FakeCluster,
 ) -> None:
@@ -43,6 +44,7 @@ async def test_reading_goes_on_at_the_exact_offset_after_a_dropped_stream(
     assert seen == list(range(2_000))
 
 
+@pytest.mark.extended
 async def test_reading_goes_on_after_a_restart_of_the_broker(cluster: FakeCluster) -> None:
     await fill(cluster, 1_000)
     async with reading(cluster, "web", prefetch_bytes=3_000) as consumer:
@@ -56,6 +58,7 @@ async def test_reading_goes_on_after_a_restart_of_the_broker(cluster: FakeCluste
     assert seen == list(range(1_010))
 
 
+@pytest.mark.extended
 async def test_reading_waits_for_a_broker_that_is_down(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with reading(cluster, "web") as consumer:
@@ -81,6 +84,7 @@ async def test_reading_follows_a_leader_that_moves(trio: FakeCluster) -> None:
     assert seen == list(range(1_000))
 
 
+@pytest.mark.extended
 async def test_reading_goes_on_at_the_new_leader_when_the_old_one_dies(trio: FakeCluster) -> None:
     await fill(trio, 100)
     async with reading(trio, "web") as consumer:
@@ -92,6 +96,7 @@ async def test_reading_goes_on_at_the_new_leader_when_the_old_one_dies(trio: Fak
         assert offsets(await take(consumer, 100)) == list(range(50, 150))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", [NOT_LEADER, STORAGE_ERROR, OFFSET_NOT_AVAILABLE, OUT_OF_RANGE])
 async def test_passing_error_of_a_partition_is_got_over(
     cluster: FakeCluster, fault: Refusal
@@ -102,6 +107,7 @@ async def test_passing_error_of_a_partition_is_got_over(
         assert offsets(await take(consumer, 1_000)) == list(range(1_000))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_random_faults_neither_lose_nor_repeat(trio: FakeCluster, seed: int) -> None:
     for partition in range(3):
@@ -178,6 +184,7 @@ async def test_lasting_storage_error_is_reported_and_reading_resumes_when_it_end
         assert offsets(await take(consumer, 3)) == [0, 1, 2]
 
 
+@pytest.mark.extended
 async def test_storage_error_is_raised_after_the_records_before_it(cluster):
     await fill(cluster, 300)
     cluster.fetch_plan = itertools.chain([None], itertools.repeat(STORAGE_ERROR))
@@ -190,6 +197,7 @@ async def test_storage_error_is_raised_after_the_records_before_it(cluster):
             await consumer.getone()
 
 
+@pytest.mark.extended
 async def test_partition_without_a_position_resumes_when_it_returns(cluster):
     await fill(cluster, 3)
     cluster.lookup_error = StorageError("web-0 is offline")
@@ -201,6 +209,7 @@ async def test_partition_without_a_position_resumes_when_it_returns(cluster):
         assert offsets(await take(consumer, 3)) == [0, 1, 2]
 
 
+@pytest.mark.extended
 async def test_error_of_a_paused_partition_is_not_raised(cluster):
     cluster.lookup_error = StorageError("web-0 is offline")
     async with reading(cluster, "web", request_timeout_ms=500) as consumer:
@@ -222,6 +231,7 @@ async def test_partition_that_appears_late_is_read_beside_the_others(cluster):
         assert offsets(await take(consumer, 3)) == [0, 1, 2]
 
 
+@pytest.mark.extended
 async def test_partition_that_cannot_be_read_has_no_end_to_wait_for(cluster: FakeCluster) -> None:
     cluster.lookup_error = StorageError("the disk failed")
     async with reading(cluster, request_timeout_ms=30_000) as consumer:
@@ -233,6 +243,7 @@ async def test_partition_that_cannot_be_read_has_no_end_to_wait_for(cluster: Fak
                 await consumer.getone()
 
 
+@pytest.mark.extended
 async def test_offsets_of_a_partition_that_does_not_exist_are_refused_soon(
     cluster: FakeCluster,
 ) -> None:
@@ -278,6 +289,7 @@ async def test_deserializer_that_fails_stops_its_partition_at_the_record(
         assert offsets(await take(consumer, 4)) == [6, 7, 8, 9]
 
 
+@pytest.mark.extended
 async def test_topic_that_is_deleted_is_reported(cluster: FakeCluster) -> None:
     await fill(cluster, 3)
     async with reading(cluster, request_timeout_ms=300) as consumer:
@@ -290,6 +302,7 @@ async def test_topic_that_is_deleted_is_reported(cluster: FakeCluster) -> None:
             await consumer.getmany(timeout_ms=10_000)
 
 
+@pytest.mark.extended
 async def test_assigned_partition_that_does_not_exist_is_reported(cluster: FakeCluster) -> None:
     async with reading(cluster, request_timeout_ms=300) as consumer:
         consumer.assign([TopicPartition("web", 9)])
@@ -297,6 +310,7 @@ async def test_assigned_partition_that_does_not_exist_is_reported(cluster: FakeC
             await consumer.getmany(timeout_ms=10_000)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", ["UNAUTHENTICATED", "PERMISSION_DENIED"])
 async def test_refused_stream_is_raised_once_each_time_and_reading_continues(cluster, status):
     async with reading(cluster, "web") as consumer:
@@ -354,6 +368,7 @@ async def test_broker_that_is_silent_and_gone_is_noticed(cluster: FakeCluster) -
         assert offsets(await take(consumer, 3)) == [3, 4, 5]
 
 
+@pytest.mark.extended
 async def test_idle_stream_to_a_living_broker_is_left_alone(cluster: FakeCluster) -> None:
     async with reading(cluster, request_timeout_ms=100) as consumer:
         consumer.assign([WEB_0])

@@ -20,6 +20,7 @@ def plain(cluster, *topics, **options):
     return Consumer(*topics, bootstrap_servers=cluster.bootstrap, group_id="mine", **options)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("is_automatic", "start"), [(True, 1), (False, 0)])
 async def test_block_that_ends_normally_raises_for_uncommitted_records(
     cluster, is_automatic, start
@@ -50,6 +51,7 @@ def test_blocking_block_raises_only_for_the_records_that_were_returned():
     assert raised.value.offsets == {WEB_0: range(1)}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("is_automatic", "start"), [(True, 2), (False, 1)])
 async def test_rewind_gives_back_the_records_that_are_not_confirmed(cluster, is_automatic, start):
     await fill(cluster, 4)

@@ -123,6 +123,7 @@ async def test_changes_travel_together_and_the_last_one_counts(stream: FetchStre
     assert (request.min_bytes, request.partitions[0].current_leader_epoch) == (7, 0)
 
 
+@pytest.mark.extended
 async def test_request_names_no_more_partitions_than_allowed(stream: FetchStream) -> None:
     for number in range(PARTITIONS_PER_REQUEST_MAX + 5):
         stream.add(reader_at(0, number=number))

@@ -71,6 +71,7 @@ def asked_of_followers(trio: FakeCluster) -> int:
     return sum(place.from_follower for place in places)
 
 
+@pytest.mark.extended
 async def test_reader_goes_on_at_the_follower_that_is_named(
     trio: FakeCluster, partition: FakePartition, leader: FakeBroker, follower: FakeBroker
 ) -> None:
@@ -85,6 +86,7 @@ async def test_reader_goes_on_at_the_follower_that_is_named(
         await until(lambda: partition.followers and not trio.readings_at(LEADER)[0].places)
 
 
+@pytest.mark.extended
 async def test_reader_that_does_not_say_where_it_is_stays_with_the_leader(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -98,6 +100,7 @@ async def test_reader_that_does_not_say_where_it_is_stays_with_the_leader(
     assert not any(request.rack for request in trio.fetch_requests)
 
 
+@pytest.mark.extended
 async def test_follower_gives_what_it_knows_to_be_committed_and_waits_there(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -116,6 +119,7 @@ async def test_follower_gives_what_it_knows_to_be_committed_and_waits_there(
         assert not trio.readings_at(LEADER)[0].places
 
 
+@pytest.mark.extended
 async def test_reading_goes_on_while_the_leader_hangs(
     trio: FakeCluster, partition: FakePartition, leader: FakeBroker, follower: FakeBroker
 ) -> None:
@@ -129,6 +133,7 @@ async def test_reading_goes_on_while_the_leader_hangs(
         leader.wake()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "error",
     [
@@ -159,6 +164,7 @@ async def test_error_of_the_follower_sends_the_reader_to_the_leader(
         assert await rest(consumer, seen, 200) == list(range(200))
 
 
+@pytest.mark.extended
 async def test_follower_that_failed_is_left_alone_although_it_is_named_again(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -188,6 +194,7 @@ async def test_follower_that_is_behind_for_a_moment_is_asked_again(
     assert leader.batches_sent < 10
 
 
+@pytest.mark.extended
 async def test_follower_that_stays_behind_is_given_up(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -200,6 +207,7 @@ async def test_follower_that_stays_behind_is_given_up(
     assert not follower.batches_sent
 
 
+@pytest.mark.extended
 async def test_damage_that_stays_at_the_follower_is_not_there_at_the_leader(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -227,6 +235,7 @@ async def test_follower_that_goes_away_is_replaced_by_the_leader(
     assert partition.preferred == FOLLOWER
 
 
+@pytest.mark.extended
 async def test_follower_that_falls_out_of_sync_is_left_and_returned_to(
     trio: FakeCluster, partition: FakePartition, leader: FakeBroker, follower: FakeBroker
 ) -> None:
@@ -249,6 +258,7 @@ async def test_follower_that_falls_out_of_sync_is_left_and_returned_to(
         assert await rest(consumer, seen, 300) == list(range(300))
 
 
+@pytest.mark.extended
 async def test_new_leader_is_asked_first_and_may_name_another(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -267,6 +277,7 @@ async def test_new_leader_is_asked_first_and_may_name_another(
         assert not any(each.places for each in trio.readings_at(FOLLOWER))
 
 
+@pytest.mark.extended
 async def test_follower_that_is_elected_is_read_from_as_the_leader(
     trio: FakeCluster, partition: FakePartition, follower: FakeBroker
 ) -> None:
@@ -300,6 +311,7 @@ async def test_leader_is_asked_again_after_the_age_of_metadata(
         assert follower.batches_sent == served
 
 
+@pytest.mark.extended
 async def test_paused_partition_is_not_read_and_goes_on_at_the_follower(
     trio: FakeCluster, partition: FakePartition, leader: FakeBroker, follower: FakeBroker
 ) -> None:
@@ -317,6 +329,7 @@ async def test_paused_partition_is_not_read_and_goes_on_at_the_follower(
     assert partition.preferred == FOLLOWER
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_random_changes_of_the_replica_neither_lose_nor_repeat(
     trio: FakeCluster, seed: int

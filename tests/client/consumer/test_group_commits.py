@@ -46,6 +46,7 @@ async def fill_all(cluster: FakeCluster, count: int) -> None:
 # --- Where the application is ---------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_piece_that_was_not_handed_out_is_not_committed(trio: FakeCluster) -> None:
     await fill_all(trio, 5)
     async with member(trio, "web") as consumer:
@@ -58,6 +59,7 @@ async def test_piece_that_was_not_handed_out_is_not_committed(trio: FakeCluster)
     assert behind == {records[0].topic_partition: 5}
 
 
+@pytest.mark.extended
 async def test_pieces_before_the_one_in_hand_are_committed(trio: FakeCluster) -> None:
     await fill_all(trio, 5)
     pieces: list[list[ConsumerRecord]] = []
@@ -118,6 +120,7 @@ async def test_seeking_forward_does_not_skip_the_record_in_hand(cluster: FakeClu
     assert await committed(cluster) == {WEB_0: 0}
 
 
+@pytest.mark.extended
 async def test_seeking_while_a_commit_is_under_way_is_committed_by_the_next(
     cluster: FakeCluster,
 ) -> None:
@@ -134,6 +137,7 @@ async def test_seeking_while_a_commit_is_under_way_is_committed_by_the_next(
     assert await committed(cluster) == {WEB_0: 2}
 
 
+@pytest.mark.extended
 async def test_paused_partition_is_committed_where_it_stands(trio: FakeCluster) -> None:
     await fill_all(trio, 5)
     async with member(trio, "web") as consumer:
@@ -169,6 +173,7 @@ async def test_commit_by_hand_of_what_is_in_hand_is_not_taken_back(cluster: Fake
     assert [each.offsets[0].offset for each in commits(cluster)] == [4]
 
 
+@pytest.mark.extended
 async def test_partition_of_others_may_be_committed_by_hand(trio: FakeCluster) -> None:
     async with member(trio, "web") as one, member(trio, "web") as other:
         await until(lambda: one.assignment() | other.assignment() == ALL and other.assignment())
@@ -177,6 +182,7 @@ async def test_partition_of_others_may_be_committed_by_hand(trio: FakeCluster) -
         assert (await committed(trio))[theirs] == 7
 
 
+@pytest.mark.extended
 async def test_member_that_was_lost_learns_it_when_it_commits(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web", enable_auto_commit=False) as consumer:
@@ -191,6 +197,7 @@ async def test_member_that_was_lost_learns_it_when_it_commits(cluster: FakeClust
     assert await committed(cluster) == {WEB_0: 3}
 
 
+@pytest.mark.extended
 async def test_member_that_was_lost_gives_no_metadata_for_a_transaction(
     cluster: FakeCluster,
 ) -> None:
@@ -207,6 +214,7 @@ async def test_member_that_was_lost_gives_no_metadata_for_a_transaction(
         assert consumer.group_metadata().member_epoch > 0
 
 
+@pytest.mark.extended
 async def test_commit_queued_in_an_earlier_membership_is_not_made_in_the_next(
     cluster: FakeCluster,
 ) -> None:
@@ -253,6 +261,7 @@ async def test_commit_of_an_earlier_membership_is_not_made_in_the_next(
     assert await committed(cluster) == {}
 
 
+@pytest.mark.extended
 async def test_commit_that_is_cancelled_lets_the_next_one_through(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web", enable_auto_commit=False) as consumer:
@@ -272,6 +281,7 @@ async def test_commit_that_is_cancelled_lets_the_next_one_through(cluster: FakeC
     assert await committed(cluster) == {WEB_0: 7}
 
 
+@pytest.mark.extended
 async def test_commits_at_the_same_time_leave_the_later_one(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web", enable_auto_commit=False) as consumer:
@@ -284,6 +294,7 @@ async def test_commits_at_the_same_time_leave_the_later_one(cluster: FakeCluster
     assert [each.offsets[0].offset for each in commits(cluster)] == [3, 6]
 
 
+@pytest.mark.extended
 async def test_record_that_came_after_the_commit_was_asked_for_is_not_in_it(
     cluster: FakeCluster,
 ) -> None:
@@ -303,6 +314,7 @@ async def test_record_that_came_after_the_commit_was_asked_for_is_not_in_it(
 # --- While partitions go --------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_partition_goes_only_when_commits_of_it_are_answered(trio: FakeCluster) -> None:
     await fill_all(trio, 5)
     async with member(trio, "web", enable_auto_commit=False) as one:
@@ -328,6 +340,7 @@ async def test_partition_goes_only_when_commits_of_it_are_answered(trio: FakeClu
             await until(lambda: len(other.assignment()) == 1)
 
 
+@pytest.mark.extended
 async def test_member_that_commits_without_a_pause_gives_partitions_up(trio: FakeCluster) -> None:
     async with member(trio, "web", enable_auto_commit=False) as busy:
         await reads(busy, ALL)
@@ -343,6 +356,7 @@ async def test_member_that_commits_without_a_pause_gives_partitions_up(trio: Fak
     assert len(kept) == 2
 
 
+@pytest.mark.extended
 async def test_partition_stays_during_a_commit_that_was_requested_behind_the_awaited_one(trio):
     pending, owned = [], []
 
@@ -375,6 +389,7 @@ async def test_partition_stays_during_a_commit_that_was_requested_behind_the_awa
 # --- When it ends ---------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_listener_is_called_at_the_end_and_may_commit(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
 
@@ -396,6 +411,7 @@ async def test_listener_is_called_at_the_end_and_may_commit(cluster: FakeCluster
         await consumer.commit()
 
 
+@pytest.mark.extended
 async def test_listener_does_not_commit_what_the_application_has_in_hand(
     cluster: FakeCluster,
 ) -> None:
@@ -418,6 +434,7 @@ async def test_listener_does_not_commit_what_the_application_has_in_hand(
     assert await committed(cluster) == {WEB_0: 3}
 
 
+@pytest.mark.extended
 async def test_listener_that_does_not_come_back_does_not_keep_the_consumer(
     cluster: FakeCluster,
 ) -> None:
@@ -435,6 +452,7 @@ async def test_listener_that_does_not_come_back_does_not_keep_the_consumer(
     assert cluster.groups.members("mine") == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_reading", [True, False])
 async def test_consumer_stops_soon_while_the_coordinator_hangs(
     cluster: FakeCluster, *, is_reading: bool
@@ -449,6 +467,7 @@ async def test_consumer_stops_soon_while_the_coordinator_hangs(
     await asyncio.wait_for(consumer.stop(), 20)
 
 
+@pytest.mark.extended
 async def test_reader_in_another_task_ends_when_the_consumer_is_stopped(
     cluster: FakeCluster,
 ) -> None:
@@ -478,6 +497,7 @@ async def test_consumer_that_was_stopped_does_not_start_again(cluster: FakeClust
 # --- Without coming back --------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_application_that_came_back_while_the_member_left_joins_again(
     cluster: FakeCluster,
 ) -> None:
@@ -501,6 +521,7 @@ async def test_application_that_came_back_while_the_member_left_joins_again(
         assert (await coming_back).offset in (0, 1)
 
 
+@pytest.mark.extended
 async def test_application_that_is_patient_is_not_overdue(cluster: FakeCluster) -> None:
     listener = Listener()
     consumer = member(cluster, max_poll_interval_ms=20)

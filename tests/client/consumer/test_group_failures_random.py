@@ -10,6 +10,7 @@ from tests.support.seeds import seeds
 RECORDS = 30
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(5, quick=2))
 async def test_group_processes_everything_after_any_failures(trio: FakeCluster, seed: int) -> None:
     for number in range(3):

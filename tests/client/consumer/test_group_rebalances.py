@@ -91,6 +91,7 @@ async def test_listener_says_where_reading_begins(cluster: FakeCluster) -> None:
         assert offsets(await take(consumer, 3)) == [7, 8, 9]
 
 
+@pytest.mark.extended
 async def test_listener_commits_what_it_gives_up(trio: FakeCluster) -> None:
     for number in range(3):
         await fill(trio, 5, partition=number)
@@ -129,6 +130,7 @@ async def test_partition_stays_while_the_listener_is_busy(trio: FakeCluster) -> 
             await until(lambda: len(other.assignment()) == 1)
 
 
+@pytest.mark.extended
 async def test_partition_that_goes_cannot_be_resumed(trio: FakeCluster) -> None:
     for number in range(3):
         await fill(trio, 5, partition=number)
@@ -148,6 +150,7 @@ async def test_partition_that_goes_cannot_be_resumed(trio: FakeCluster) -> None:
             await reads(other, set(going))
 
 
+@pytest.mark.extended
 async def test_membership_that_ends_while_the_listener_is_busy_is_reported_afterwards(
     trio: FakeCluster,
 ) -> None:
@@ -167,6 +170,7 @@ async def test_membership_that_ends_while_the_listener_is_busy_is_reported_after
             assert listener.told[2] == ("lost", ALL - going)
 
 
+@pytest.mark.extended
 async def test_commit_that_finds_the_membership_lost_is_no_failure_of_the_listener(
     trio: FakeCluster,
 ) -> None:
@@ -186,6 +190,7 @@ async def test_commit_that_finds_the_membership_lost_is_no_failure_of_the_listen
         await consumer.stop()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("error", [RequestTimedOutError("slow"), KeyError("mistaken")])
 async def test_listener_that_fails_while_partitions_go_ends_the_consumer(
     trio: FakeCluster, error: Exception
@@ -239,6 +244,7 @@ async def test_consumer_of_assigned_partitions_cannot_subscribe(cluster: FakeClu
             consumer.subscribe("web")
 
 
+@pytest.mark.extended
 async def test_consumer_that_subscribes_late_joins_then(cluster: FakeCluster) -> None:
     await fill(cluster, 3)
     async with member(cluster) as consumer:
@@ -247,6 +253,7 @@ async def test_consumer_that_subscribes_late_joins_then(cluster: FakeCluster) ->
         assert len(await take(consumer, 3)) == 3
 
 
+@pytest.mark.extended
 async def test_target_that_changes_while_it_is_taken_is_followed(trio: FakeCluster) -> None:
     async with member(trio, "web") as one:
         await reads(one, ALL)
@@ -312,6 +319,7 @@ async def test_answer_that_is_lost_costs_no_partition(trio: FakeCluster) -> None
     await consumer.stop()
 
 
+@pytest.mark.extended
 async def test_member_that_is_refused_again_and_again_does_not_hurry(cluster: FakeCluster) -> None:
     async with member(cluster, "web", retry_backoff_ms=20, retry_backoff_max_ms=20) as consumer:
         await reads(consumer, {WEB_0})
@@ -329,6 +337,7 @@ async def test_member_that_is_refused_again_and_again_does_not_hurry(cluster: Fa
         await reads(consumer, {WEB_0})
 
 
+@pytest.mark.extended
 async def test_member_with_nothing_to_say_says_nothing(trio: FakeCluster) -> None:
     async with member(trio, "web") as one, member(trio, "web") as other:
         await until(lambda: one.assignment() | other.assignment() == ALL)

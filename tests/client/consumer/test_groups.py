@@ -80,6 +80,7 @@ class Listener:
 # --- Who reads what -----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_only_member_reads_everything(trio: FakeCluster) -> None:
     for number in range(3):
         await fill(trio, 10, partition=number)
@@ -90,6 +91,7 @@ async def test_only_member_reads_everything(trio: FakeCluster) -> None:
     assert {record.topic_partition for record in records} == ALL
 
 
+@pytest.mark.extended
 async def test_two_members_share_the_partitions(trio: FakeCluster) -> None:
     async with member(trio, "web") as one, member(trio, "web") as other:
         await until(lambda: one.assignment() | other.assignment() == ALL)
@@ -98,6 +100,7 @@ async def test_two_members_share_the_partitions(trio: FakeCluster) -> None:
         assert not one.assignment() & other.assignment()
 
 
+@pytest.mark.extended
 async def test_member_that_is_left_takes_over_where_the_other_one_was_done(
     trio: FakeCluster,
 ) -> None:
@@ -115,6 +118,7 @@ async def test_member_that_is_left_takes_over_where_the_other_one_was_done(
         await reads(one, ALL)
 
 
+@pytest.mark.extended
 async def test_partition_is_given_up_only_when_its_records_are_done_with(
     trio: FakeCluster,
 ) -> None:
@@ -132,6 +136,7 @@ async def test_partition_is_given_up_only_when_its_records_are_done_with(
             assert await other.getmany(timeout_ms=20) == {}
 
 
+@pytest.mark.extended
 async def test_topic_that_grows_is_read_without_being_asked_for(trio: FakeCluster) -> None:
     async with member(trio, "web") as consumer:
         await reads(consumer, ALL)
@@ -140,6 +145,7 @@ async def test_topic_that_grows_is_read_without_being_asked_for(trio: FakeCluste
         await reads(consumer, {*ALL, TopicPartition("web", 3)})
 
 
+@pytest.mark.extended
 async def test_pattern_finds_topics_that_come_later(cluster: FakeCluster) -> None:
     consumer = member(cluster)
     consumer.subscribe(pattern=r"logs\..*")
@@ -160,6 +166,7 @@ async def test_subscription_can_be_changed_while_reading(cluster: FakeCluster) -
         await reads(consumer, {TopicPartition("news", 0)})
 
 
+@pytest.mark.extended
 async def test_listener_learns_what_comes_and_goes(trio: FakeCluster) -> None:
     listener = Listener()
     one = member(trio)
@@ -173,6 +180,7 @@ async def test_listener_learns_what_comes_and_goes(trio: FakeCluster) -> None:
     assert listener.told[:2] == [("assigned", ALL), ("revoked", gone)]
 
 
+@pytest.mark.extended
 async def test_static_member_that_comes_back_reads_what_it_read(trio: FakeCluster) -> None:
     async with member(trio, "web", group_instance_id="a") as one:
         async with member(trio, "web", group_instance_id="b") as other:
@@ -188,6 +196,7 @@ async def test_static_member_that_comes_back_reads_what_it_read(trio: FakeCluste
 # --- Commits ------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_group_goes_on_where_it_has_committed(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web") as consumer:
@@ -199,6 +208,7 @@ async def test_group_goes_on_where_it_has_committed(cluster: FakeCluster) -> Non
     assert offsets(records) == [4, 5, 6, 7, 8, 9]
 
 
+@pytest.mark.extended
 async def test_record_in_hand_is_not_committed_by_itself(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web", auto_commit_interval_ms=1) as consumer:
@@ -211,6 +221,7 @@ async def test_record_in_hand_is_not_committed_by_itself(cluster: FakeCluster) -
         assert await committed(cluster) == {WEB_0: 3}
 
 
+@pytest.mark.extended
 async def test_record_on_which_the_application_failed_is_read_again(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
 
@@ -225,6 +236,7 @@ async def test_record_on_which_the_application_failed_is_read_again(cluster: Fak
     assert await committed(cluster) == {WEB_0: 5}
 
 
+@pytest.mark.extended
 async def test_record_after_which_the_loop_is_left_is_read_again(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web") as consumer:
@@ -235,6 +247,7 @@ async def test_record_after_which_the_loop_is_left_is_read_again(cluster: FakeCl
     assert await committed(cluster) == {WEB_0: 5}
 
 
+@pytest.mark.extended
 async def test_without_automatic_commits_nothing_is_committed(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web", enable_auto_commit=False) as consumer:
@@ -273,6 +286,7 @@ async def test_consumer_of_assigned_partitions_commits_for_an_empty_group(
     assert await committed(cluster) == {WEB_0: 5}
 
 
+@pytest.mark.extended
 async def test_commit_with_an_old_epoch_is_made_again_with_the_new_one(
     cluster: FakeCluster,
 ) -> None:
@@ -286,6 +300,7 @@ async def test_commit_with_an_old_epoch_is_made_again_with_the_new_one(
     assert await committed(cluster) == {WEB_0: 5}
 
 
+@pytest.mark.extended
 async def test_lag_counts_from_where_the_application_is(cluster: FakeCluster) -> None:
     await fill(cluster, 10)
     async with member(cluster, "web") as consumer:
@@ -314,6 +329,7 @@ async def test_consumer_without_a_group_has_nothing_to_commit_for(cluster: FakeC
 # --- What goes wrong ----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "error", [CoordinatorLoadInProgressError("later"), CoordinatorNotAvailableError("later")]
 )
@@ -327,6 +343,7 @@ async def test_coordinator_that_starts_is_waited_for(
         assert len(await take(consumer, 3)) == 3
 
 
+@pytest.mark.extended
 async def test_coordinator_that_moves_is_followed_without_losing_a_partition(
     trio: FakeCluster,
 ) -> None:
@@ -393,6 +410,7 @@ async def test_member_that_is_fenced_reads_again_from_what_was_committed(
     assert offsets(records) == [3, 4, 5, 6, 7, 8, 9]
 
 
+@pytest.mark.extended
 async def test_application_that_does_not_come_back_leaves_and_joins_when_it_does(
     cluster: FakeCluster,
 ) -> None:
@@ -466,6 +484,7 @@ async def test_unknown_group_cannot_be_described(cluster: FakeCluster) -> None:
             await admin.describe_group("nobody")
 
 
+@pytest.mark.extended
 async def test_group_with_members_is_not_deleted(cluster: FakeCluster) -> None:
     async with member(cluster, "web"), Admin(cluster.bootstrap) as admin:
         with pytest.raises(NonEmptyGroupError):

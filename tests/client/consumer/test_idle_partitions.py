@@ -15,6 +15,7 @@ async def read_many(consumer):
     assert await consumer.getmany(timeout_ms=30_000)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("read", [read_one, read_many])
 async def test_record_costs_fewer_calls_than_there_are_partitions(cluster, read):
     cluster.create("web", 200)

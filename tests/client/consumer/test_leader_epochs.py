@@ -26,6 +26,7 @@ async def committed_at_ten(cluster):
         await consumer.commit()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("count", "epoch"), [(3, 0), (4, 1)])
 async def test_automatic_commit_has_the_epoch_of_the_last_processed_record(trio, count, epoch):
     await two_epochs(trio)
@@ -37,6 +38,7 @@ async def test_automatic_commit_has_the_epoch_of_the_last_processed_record(trio,
         assert await other.committed([WEB_0]) == {WEB_0: OffsetAndMetadata(count, epoch)}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("given", "stored"),
     [(None, (6, 1)), (3, (3, 0)), (5, (5, 1)), (7, (7, None)), (OffsetAndMetadata(3), (3, None))],
@@ -51,6 +53,7 @@ async def test_manual_commit_has_the_epoch_of_the_record_before_its_offset(trio,
         assert await consumer.committed() == {WEB_0: OffsetAndMetadata(*stored)}
 
 
+@pytest.mark.extended
 async def test_offsets_sent_to_a_transaction_have_epochs(trio):
     await two_epochs(trio)
     async with (
@@ -64,6 +67,7 @@ async def test_offsets_sent_to_a_transaction_have_epochs(trio):
         assert await consumer.committed([WEB_0]) == {WEB_0: OffsetAndMetadata(6, 1)}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", ["earliest", "latest"])
 @pytest.mark.parametrize("replace", [2, 9])
 async def test_group_resumes_where_the_log_was_truncated(trio, policy, replace):
@@ -74,6 +78,7 @@ async def test_group_resumes_where_the_log_was_truncated(trio, policy, replace):
         assert offsets(await take(consumer, 2)) == [6, 7]
 
 
+@pytest.mark.extended
 async def test_truncation_below_the_committed_offset_is_an_error_without_a_policy(trio):
     await committed_at_ten(trio)
     await lose_and_replace(trio, keep=6, replace=9)
@@ -88,6 +93,7 @@ async def test_truncation_below_the_committed_offset_is_an_error_without_a_polic
         assert (await consumer.getone()).value == b"1000"
 
 
+@pytest.mark.extended
 async def test_member_that_has_read_nothing_yet_detects_a_truncation(trio):
     await committed_at_ten(trio)
     async with member(trio, "web") as consumer:
@@ -97,6 +103,7 @@ async def test_member_that_has_read_nothing_yet_detects_a_truncation(trio):
         assert offsets(await take(consumer, 1)) == [6]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tells_epoch_ends", [True, False])
 async def test_clean_election_leaves_the_committed_offset_valid(trio, tells_epoch_ends):
     trio.topics["web"][0].tells_epoch_ends = tells_epoch_ends
@@ -108,6 +115,7 @@ async def test_clean_election_leaves_the_committed_offset_valid(trio, tells_epoc
         assert offsets(await take(consumer, 1)) == [10]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("epoch", "first"), [(0, 6), (1, 10), (7, 10), (None, 10)])
 async def test_seek_verifies_the_epoch_that_it_is_given(trio, epoch, first):
     await fill(trio, 10, batch_size=1)
@@ -119,6 +127,7 @@ async def test_seek_verifies_the_epoch_that_it_is_given(trio, epoch, first):
         assert offsets(await take(consumer, 1)) == [first]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("replace", [2, 9])
 async def test_running_consumer_skips_no_record_after_a_truncation(trio, replace):
     async with reading(trio, auto_offset_reset="latest") as consumer:

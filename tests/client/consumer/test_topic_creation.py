@@ -31,6 +31,7 @@ async def topics(address):
         return await admin.list_topics()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["named", "subscribed", "assigned", "matched"])
 async def test_deleted_topic_stays_deleted(address, how):
     group_id = "mine" if how in {"subscribed", "matched"} else None
@@ -71,6 +72,7 @@ async def recreate_after_the_error(consumer, address):
     await write(address, b"first", b"second")
 
 
+@pytest.mark.extended
 async def test_topic_that_is_created_again_is_read_from_its_start(address):
     consumer = Consumer(bootstrap_servers=address, request_timeout_ms=1_000)
     async with asyncio.timeout(30), consumer:
@@ -79,6 +81,7 @@ async def test_topic_that_is_created_again_is_read_from_its_start(address):
         assert (await consumer.getone()).value == b"first"
 
 
+@pytest.mark.extended
 async def test_topic_that_is_created_again_is_an_error_without_a_reset_policy(address):
     options = {"request_timeout_ms": 1_000, "auto_offset_reset": "none"}
     async with asyncio.timeout(30), Consumer(bootstrap_servers=address, **options) as consumer:
@@ -118,6 +121,7 @@ async def start_reading(address, how, **options):
     return consumer
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["named", "member", "subscribed", "assigned"])
 async def test_missing_topic_is_logged_once_and_not_created(address, how, caplog):
     async with await start_reading(address, how) as consumer:
@@ -128,6 +132,7 @@ async def test_missing_topic_is_logged_once_and_not_created(address, how, caplog
     assert await topics(address) == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["named", "member", "subscribed", "assigned"])
 async def test_topic_that_is_created_later_is_read_from_its_start(address, how, caplog):
     reading = start_reading(address, how, auto_offset_reset="latest")
@@ -139,6 +144,7 @@ async def test_topic_that_is_created_later_is_read_from_its_start(address, how, 
         assert (await consumer.getone()).value == b"first"
 
 
+@pytest.mark.extended
 async def test_group_without_offsets_reads_the_records_that_wait(address):
     await write(address, b"first", b"second")
 
@@ -146,6 +152,7 @@ async def test_group_without_offsets_reads_the_records_that_wait(address):
         assert (await consumer.getone()).value == b"first"
 
 
+@pytest.mark.extended
 async def test_dead_letter_topic_is_created_without_retention(address):
     await write(address, b"bad", 1)
     options = {"value_type": int, "dead_letter_topic": "aside"}

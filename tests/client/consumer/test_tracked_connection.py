@@ -1,5 +1,7 @@
 """A dynamic member keeps one call open at its coordinator, if that knows the call."""
 
+import pytest
+
 from ottla.coordinator.requests import ConnectionClosed, ConnectionOpened, ConsumerHeartbeat
 from ottla.model.errors import UnsupportedVersionError
 from tests.client.consumer.test_consumer import WEB_0, fill
@@ -33,6 +35,7 @@ async def test_static_member_makes_no_call(cluster):
     assert not cluster.groups.tracked
 
 
+@pytest.mark.extended
 async def test_member_calls_the_next_coordinator(trio):
     async with member(trio, "web"):
         await until(lambda: trio.groups.tracked)

@@ -15,6 +15,7 @@ async def send(cluster, *values, partition=0):
             await producer.send("web", value, key=b"k", headers={"via": "x"}, partition=partition)
 
 
+@pytest.mark.extended
 async def test_error_carries_the_raw_record(cluster):
     await send(cluster, b"bad")
     async with reading(cluster, "web", value_type=int, key_type=str) as consumer:
@@ -25,6 +26,7 @@ async def test_error_carries_the_raw_record(cluster):
     assert (record.key, record.value, record.headers) == (b"k", b"bad", (("via", b"x"),))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("one_by_one", [True, False])
 async def test_skipping_returns_every_other_record(cluster, one_by_one):
     await send(cluster, b"bad", 1, b"bad", b"bad", 4, b"bad")
@@ -37,6 +39,7 @@ async def test_skipping_returns_every_other_record(cluster, one_by_one):
     assert [record.value for record in records] == offsets(records) == [1, 4, 6]
 
 
+@pytest.mark.extended
 async def test_failed_callback_commits_nothing_and_is_called_again(cluster):
     await send(cluster, 0, b"bad", 2)
     calls = []
@@ -56,6 +59,7 @@ async def test_failed_callback_commits_nothing_and_is_called_again(cluster):
         assert ((await one.getone()).offset, calls) == (2, [1, 1])
 
 
+@pytest.mark.extended
 async def test_busy_partition_does_not_starve_one_that_waits_at_a_record(cluster):
     cluster.create("web", 2)
     await send(cluster, b"bad", 1)

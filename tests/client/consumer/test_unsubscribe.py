@@ -16,6 +16,7 @@ from tests.client.consumer.test_groups import ALL, Listener, committed, member, 
 from tests.client.served import ServedCluster
 
 
+@pytest.mark.extended
 async def test_member_commits_calls_its_listener_and_leaves(trio):
     await fill(trio, 10)
     listener = Listener()
@@ -58,6 +59,7 @@ async def test_stop_completes_a_call_that_was_not_awaited(trio):
         consumer.unsubscribe()
 
 
+@pytest.mark.extended
 async def test_cancelled_wait_does_not_interrupt_leaving(trio):
     async with member(trio, "web") as consumer:
         await reads(consumer, ALL)
@@ -78,6 +80,7 @@ async def test_partitions_can_be_assigned_only_after_the_group_was_left(trio):
         assert offsets(await take(consumer, 3)) == [0, 1, 2]
 
 
+@pytest.mark.extended
 async def test_manually_assigned_partitions_are_dropped(trio):
     async with member(trio) as consumer:
         consumer.assign([WEB_0])

@@ -57,6 +57,7 @@ def run_in_group(program, broker, directory):
     return len(finished), begin
 
 
+@pytest.mark.extended
 @each_of(programs.consumers())
 def test_successor_of_a_consumer_gets_every_unfinished_record(program, broker, tmp_path):
     finished, begin = run_in_group(program, broker, tmp_path)

@@ -167,6 +167,7 @@ async def test_flush_in_a_failed_transaction_raises_the_error_that_retries_catch
 # --- An invalid record fails alone ----------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(40, quick=8))
 async def test_valid_records_are_stored_once_in_order_at_their_offsets(cluster, log, seed):
     source = random.Random(seed)
@@ -199,6 +200,7 @@ async def test_valid_records_are_not_stored_twice_if_their_batch_is_already_in_t
     assert log.values() == [b"a", b"b", b"c"]
 
 
+@pytest.mark.extended
 def test_ledger_counts_more_failed_batches_than_it_keeps():
     ledger, nothing = Ledger(), type(None)
     accumulator = Accumulator(

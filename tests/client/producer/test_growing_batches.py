@@ -88,6 +88,7 @@ def test_limit_below_the_batch_size_is_rejected():
         ProducerSettings(batch_size_max=DEFAULT_BYTES - 1).validate()
 
 
+@pytest.mark.extended
 async def test_backlog_arrives_in_order_in_few_requests(cluster):
     cluster.create("web", 1)
     async with Producer(cluster.bootstrap) as producer:

@@ -99,6 +99,7 @@ async def test_records_after_an_idle_time_are_not_taken_for_duplicates(cluster):
     assert values(cluster) == [b"1", b"2", b"3"]
 
 
+@pytest.mark.extended
 async def test_idle_topic_gets_a_record_that_is_sent_during_an_outage(cluster):
     async with Producer(cluster.bootstrap, max_block_ms=500, **FORGETFUL) as producer:
         await producer.send_and_wait("web", b"1")

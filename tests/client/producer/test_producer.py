@@ -42,6 +42,7 @@ async def test_headers_travel_with_the_record(cluster: FakeCluster) -> None:
     assert list(record.headers) == headers
 
 
+@pytest.mark.extended
 async def test_records_of_one_partition_are_in_the_order_of_sending(cluster: FakeCluster) -> None:
     values = [b"%d" % number for number in range(5_000)]
     async with Producer(cluster.bootstrap, batch_size=2_000) as producer:
@@ -240,6 +241,7 @@ async def send_many(producer: Producer, count: int) -> None:
         await producer.send("web", bytes(100))
 
 
+@pytest.mark.extended
 async def test_tasks_that_wait_for_memory_all_get_some(cluster: FakeCluster) -> None:
     async with Producer(cluster.bootstrap, batch_size=1_000, buffer_memory=3_000) as producer:
         await asyncio.gather(*(send_many(producer, 40) for _ in range(20)))
@@ -364,6 +366,7 @@ async def test_partitions_are_reported(trio: FakeCluster) -> None:
         assert await producer.partitions_for("web") == {0, 1, 2}
 
 
+@pytest.mark.extended
 async def test_topic_that_does_not_exist_is_an_error(cluster: FakeCluster) -> None:
     async with Producer(cluster.bootstrap, max_block_ms=1_000) as producer:
         with pytest.raises(UnknownTopicOrPartitionError):

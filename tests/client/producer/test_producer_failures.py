@@ -79,6 +79,7 @@ async def test_batch_whose_acknowledgement_was_lost_is_not_appended_again(
     assert (partition.values(), partition.duplicates) == ([b"x"], 1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fault", [Fault.LOSE_REQUEST, Fault.LOSE_ACK, NOT_LEADER, NOT_ENOUGH_REPLICAS_AFTER_APPEND]
 )
@@ -101,6 +102,7 @@ def faults(seed: int) -> Iterator[AnyFault]:
         yield source.choice(kinds) if source.random() < 0.3 else None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(8, quick=2))
 async def test_random_faults_neither_lose_nor_repeat_nor_reorder(
     trio: FakeCluster, seed: int
@@ -119,6 +121,7 @@ async def test_random_faults_neither_lose_nor_repeat_nor_reorder(
     assert [partition.values() for partition in trio.topics["web"]] == sent
 
 
+@pytest.mark.extended
 async def test_restart_of_the_broker_neither_loses_nor_repeats_nor_reorders(
     cluster: FakeCluster,
 ) -> None:
@@ -156,6 +159,7 @@ async def test_records_go_to_the_new_leader_when_the_old_one_dies(trio: FakeClus
     assert trio.topics["web"][0].values() == [b"x", b"y"]
 
 
+@pytest.mark.extended
 async def test_records_wait_for_a_broker_that_is_down(cluster: FakeCluster) -> None:
     async with eager(cluster) as producer:
         await producer.send_and_wait("web", b"x")
@@ -206,6 +210,7 @@ async def test_error_names_what_the_broker_said(cluster: FakeCluster) -> None:
             await producer.send_and_wait("web", bytes(200))
 
 
+@pytest.mark.extended
 async def test_unacknowledged_records_fail_after_the_delivery_timeout(
     cluster: FakeCluster,
 ) -> None:
@@ -221,6 +226,7 @@ async def test_unacknowledged_records_fail_after_the_delivery_timeout(
         cluster.acks_flow.set()
 
 
+@pytest.mark.extended
 async def test_delivery_timeout_carries_what_the_broker_answered(cluster: FakeCluster) -> None:
     cluster.plan = itertools.repeat(Refusal(56))
     async with eager(
@@ -237,6 +243,7 @@ async def test_delivery_timeout_carries_what_the_broker_answered(cluster: FakeCl
     assert isinstance(raised.value.__cause__, StorageError)
 
 
+@pytest.mark.extended
 async def test_producer_goes_on_after_a_delivery_timeout(cluster: FakeCluster) -> None:
     async with eager(
         cluster, delivery_timeout_ms=1_000, request_timeout_ms=900, linger_ms=0
@@ -253,6 +260,7 @@ async def test_producer_goes_on_after_a_delivery_timeout(cluster: FakeCluster) -
     assert list(dict.fromkeys(cluster.topics["web"][0].values())) == [b"x", b"z"]
 
 
+@pytest.mark.extended
 async def test_memory_is_free_again_after_a_delivery_timeout(cluster: FakeCluster) -> None:
     async with eager(
         cluster,
@@ -325,6 +333,7 @@ async def test_refused_stream_fails_its_records_but_not_the_producer(cluster: Fa
         assert (await producer.send_and_wait("web", b"z")).offset == 1
 
 
+@pytest.mark.extended
 async def test_stopping_is_bounded_by_the_delivery_timeout(cluster: FakeCluster) -> None:
     producer = eager(cluster, delivery_timeout_ms=1_000, request_timeout_ms=900)
     await producer.start()
@@ -377,6 +386,7 @@ async def test_crash_inside_fails_the_producer_with_its_cause(cluster: FakeClust
     await producer.stop()
 
 
+@pytest.mark.extended
 async def test_records_that_are_the_reason_for_a_refusal_are_distinguished_from_sound_ones(
     cluster: FakeCluster,
 ) -> None:
@@ -410,6 +420,7 @@ async def test_error_in_the_middle_of_sending_fails_the_producer_with_itself(
             await producer.send_and_wait("web", b"z")
 
 
+@pytest.mark.extended
 async def test_without_idempotence_order_is_kept_though_records_may_repeat(
     cluster: FakeCluster,
 ) -> None:

@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ottla.client.producer.producer import Producer
 from ottla.client.producer.stream import ROUND_WAIT_MAX_MS
 from tests.client.call_count import CallCount
@@ -57,6 +59,7 @@ async def test_records_sent_while_a_request_is_unanswered_share_the_next(cluster
     assert cluster.calls["ProduceRequest"] <= 3 + ended_early
 
 
+@pytest.mark.extended
 async def test_unanswered_request_does_not_hold_back_other_records_for_ever(cluster):
     (_, other) = cluster.create("web", 2)
     async with Producer(cluster.bootstrap, linger_ms=0) as producer:
@@ -89,6 +92,7 @@ async def test_request_keeps_to_max_request_size(cluster):
     assert cluster.calls["ProduceRequest"] == 4
 
 
+@pytest.mark.extended
 async def test_many_waiting_tasks_cost_few_requests_and_calls_per_record(trio):
     trio.create("web", 12)
     async with Producer(trio.bootstrap) as producer:
@@ -100,6 +104,7 @@ async def test_many_waiting_tasks_cost_few_requests_and_calls_per_record(trio):
     assert calls.total / 640 < 36
 
 
+@pytest.mark.extended
 async def test_waiting_tasks_send_to_all_brokers_in_one_round(trio):
     trio.create("web", 12)
     async with Producer(trio.bootstrap) as producer:
@@ -109,6 +114,7 @@ async def test_waiting_tasks_send_to_all_brokers_in_one_round(trio):
     assert trio.calls["ProduceRequest"] / 400 < 0.43
 
 
+@pytest.mark.extended
 async def test_lone_record_costs_one_request_and_few_calls(cluster):
     async with Producer(cluster.bootstrap, linger_ms=LONG_MS) as producer:
         await send_to_each(producer, 1)

@@ -201,6 +201,7 @@ def test_transactions_need_every_record_to_arrive_once(options: dict[str, object
 # --- Failures -------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fault", [Fault.LOSE_ACK, Fault.LOSE_REQUEST, Refusal(6), LateError(7), Refusal(51)]
 )
@@ -264,6 +265,7 @@ async def test_nothing_more_is_taken_into_a_transaction_that_has_failed(
         await producer.abort_transaction()
 
 
+@pytest.mark.extended
 async def test_later_producer_with_the_same_id_fences_the_earlier(cluster: FakeCluster) -> None:
     async with producer_of(cluster) as earlier:
         await earlier.begin_transaction()
@@ -304,6 +306,7 @@ async def test_transaction_that_is_open_for_too_long_is_aborted(cluster: FakeClu
     assert committed(cluster) == [b"next"]
 
 
+@pytest.mark.extended
 async def test_commit_whose_answer_is_lost_is_asked_for_again(trio: FakeCluster) -> None:
     async with producer_of(trio) as producer:
         await producer.begin_transaction()
@@ -319,6 +322,7 @@ async def test_commit_whose_answer_is_lost_is_asked_for_again(trio: FakeCluster)
     assert committed(trio) == [b"x", b"y"]
 
 
+@pytest.mark.extended
 async def test_producer_follows_its_coordinator(trio: FakeCluster) -> None:
     async with producer_of(trio) as producer:
         for coordinator in (2, 3, 1):
@@ -391,6 +395,7 @@ async def test_cancelled_transaction_is_aborted(cluster: FakeCluster) -> None:
 # --- Offsets of groups ----------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_offsets_are_committed_with_the_transaction(cluster: FakeCluster) -> None:
     reader = Consumer(bootstrap_servers=cluster.bootstrap, group_id="g", enable_auto_commit=False)
     async with producer_of(cluster) as producer, reader:
@@ -437,6 +442,7 @@ async def test_offsets_are_read_after_the_transaction_that_changes_them(
         assert (await asking)[WEB].offset == 3
 
 
+@pytest.mark.extended
 async def test_offsets_go_to_the_group_named_each_time(cluster: FakeCluster) -> None:
     async with producer_of(cluster) as producer:
         for group, offset in (("first", 1), ("second", 2), ("first", 3)):
@@ -503,6 +509,7 @@ async def test_offsets_that_are_refused_leave_nothing_but_to_abort(cluster: Fake
     assert committed(cluster) == [b"again"]
 
 
+@pytest.mark.extended
 async def test_records_are_processed_once_though_every_other_transaction_fails(
     cluster: FakeCluster,
 ) -> None:

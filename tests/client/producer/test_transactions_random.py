@@ -60,6 +60,7 @@ async def transact(producer: Producer, name: bytes, chance: random.Random) -> li
     return []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_each_transaction_ends_as_its_producer_was_answered(
     trio: FakeCluster, seed: int

@@ -40,6 +40,7 @@ def purge(shop, count):
     assert shop.admin.purge_queue(shop.queue) == count
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("end", "state", "count", "size_bytes"),
     [
@@ -61,6 +62,7 @@ def test_every_ended_job_ends_its_chain(shop, end, state, count, size_bytes):
     assert list(map(shop.state, steps)) == [state] * 2 * count
 
 
+@pytest.mark.extended
 def test_ends_that_a_stopping_worker_leaves_in_its_page_are_handled_once_by_the_next(shop):
     @shop.app.task(name="stop_worker", shared=False)
     def stop_worker(request, *_):

@@ -20,6 +20,7 @@ from tests.support.polling import until
 PAGE = b"<html>down for maintenance</html>"
 
 
+@pytest.mark.extended
 async def test_messages_arrive_whole_however_frames_divide_them(transport):
     def case(seed):
         chance = random.Random(seed)
@@ -201,6 +202,7 @@ async def test_server_can_speak_first_on_a_stream_without_waiting_for_a_ping(tra
                 call.cancel()
 
 
+@pytest.mark.extended
 async def test_large_messages_of_concurrent_calls_stay_apart(transport):
     requests = [random.randbytes(size) for size in (0, 8187, 8188, 65_531, 300_000, 5_000_000)]
     async with transport.grpc_server() as port, transport.client(port) as client:

@@ -136,6 +136,7 @@ async def block(address):
     return await asyncio.to_thread(use_blocking_clients, address)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("_transport")
 @pytest.mark.parametrize(
     "use", [produce, consume, use_keys, work, keep_an_error, keep_a_cancelled_task, block]

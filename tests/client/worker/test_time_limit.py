@@ -18,6 +18,7 @@ from tests.client.worker.test_handler import delivery, handler
 TIMED_OUT = "TimeoutError: the job ran longer than 200 ms (time_limit_ms)"
 
 
+@pytest.mark.extended
 def test_busy_thread_is_interrupted_and_cleans_up():
     cleaned = []
 

@@ -51,6 +51,7 @@ class Gate:
         await self.permits.acquire()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("in_threads", [False, True])
 async def test_short_jobs_run_once_each_and_are_acknowledged_in_ranges(trio, in_threads):
     seen = []
@@ -98,6 +99,7 @@ async def test_one_slot_takes_turns_among_leaders_and_holds_one_long_job(trio):
     assert {value % 3 for value in gate.started} == {0, 1, 2}
 
 
+@pytest.mark.extended
 async def test_all_slots_are_filled_from_a_single_leader(trio):
     gate = Gate()
     await send(trio, range(20))
@@ -145,6 +147,7 @@ async def test_acknowledgements_are_gathered_longer_while_many_records_wait(clus
     assert waited_ms >= BUSY_LINGER_MS - 2
 
 
+@pytest.mark.extended
 async def test_lock_of_a_long_job_is_renewed_repeatedly(cluster):
     cluster.share_group.lock_duration_ms = 15
     await send(cluster, [1])

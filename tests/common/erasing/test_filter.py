@@ -121,6 +121,7 @@ def any_wanted(random, is_compacted):
     )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("codec", list(Codec))
 def test_filter_agrees_with_a_plain_implementation_and_is_idempotent(codec):
     outcomes = set()

@@ -132,6 +132,7 @@ def calls_of(function, users):
     return found
 
 
+@pytest.mark.extended
 def test_every_value_can_be_built_from_its_message(users):
     for kind, given in calls_of("value_of", users):
         assert kind in MESSAGES_OF_VALUES, "add the value and its message to the table"

@@ -49,6 +49,7 @@ def expected(records: list[Content]) -> list[Record]:
 # --- What comes out -----------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("codec", Codec)
 @given(records=RECORDS)
 def test_what_was_put_in_comes_out(codec: Codec, records: list[Content]) -> None:
@@ -152,6 +153,7 @@ def test_a_batch_never_passes_its_bound_unless_one_record_does(
     assert len(taken) == 1 or len(builder.build()) <= size_bytes_max
 
 
+@pytest.mark.extended
 @given(records=RECORDS)
 def test_a_record_is_refused_only_if_it_would_pass_the_bound(records: list[Content]) -> None:
     roomy = BatchBuilder()

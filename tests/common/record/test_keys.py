@@ -42,6 +42,7 @@ def test_shortcuts_find_what_decoding_finds(seed: int) -> None:
         assert header.base_timestamp + latest == max(record.timestamp_ms for record in decoded)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(5, quick=2))
 def test_pairs_of_records_that_are_alike_are_what_decoding_finds(seed: int) -> None:
     random = Random(seed)

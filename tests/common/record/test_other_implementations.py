@@ -177,6 +177,7 @@ def test_we_build_the_very_same_bytes_for_thousands_of_records(other: Implementa
     assert without_epoch(ours(Codec.NONE, many, -1)) == without_epoch(theirs)
 
 
+@pytest.mark.extended
 @EACH_CODEC
 @given(records=RECORDS)
 def test_they_read_what_we_build(
@@ -187,6 +188,7 @@ def test_they_read_what_we_build(
     assert other.read(batch) == read_by_us(batch)
 
 
+@pytest.mark.extended
 @EACH_CODEC
 @given(records=RECORDS)
 def test_we_read_what_they_build(

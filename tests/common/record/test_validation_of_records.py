@@ -47,6 +47,7 @@ def test_record_without_a_timestamp_is_not_decoded_as_too_old():
     assert not need_records(header, rules(timestamp_before_max_ms=5), now_ms=NOW_MS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "error"),
     [

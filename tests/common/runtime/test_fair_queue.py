@@ -80,6 +80,7 @@ def test_client_that_used_much_time_still_goes_last_after_many_others_have_left(
     assert queue.take() == "of the light client"
 
 
+@pytest.mark.extended
 def test_idle_clients_that_are_ahead_of_the_queue_are_bounded():
     queue, remembered = FairQueue(), weakref.WeakSet()
 

@@ -124,6 +124,7 @@ print(len(gc.callbacks), gc.get_stats()[2]["collections"] - full_collections)
     assert subprocess.check_output(command, timeout=50).split() == [b"1", b"0"]
 
 
+@pytest.mark.extended
 def test_new_replicas_and_large_requests_cause_no_long_collection():
     program = """
 replicas = cycles(300_000)
@@ -135,6 +136,7 @@ print(max(visited))
     assert printed(program) < VISITED_MAX
 
 
+@pytest.mark.extended
 def test_collections_are_short_again_after_a_full_one():
     program = """
 groups = cycles(600_000)
@@ -162,6 +164,7 @@ def test_large_requests_cause_collections_while_they_may_leave_garbage(used_byte
     assert len(collections) == expected
 
 
+@pytest.mark.extended
 def test_wave_that_passes_causes_no_full_collection():
     program = """
 for _ in range(3):
@@ -191,6 +194,7 @@ print(sys.getallocatedblocks() / before)
     assert printed(program) < 1.01
 
 
+@pytest.mark.extended
 def test_frozen_garbage_does_not_accumulate_while_memory_is_short():
     program = """
 groups = cycles(200_000)
@@ -217,6 +221,7 @@ async def test_freed_memory_is_returned_once_per_minute():
     assert returned_s == pytest.approx([60, 120])
 
 
+@pytest.mark.extended
 def test_other_threads_may_finish_their_tuples_at_any_step_of_a_collection():
     """Python cannot resize a tuple to which a list of all objects refers."""
     program = """

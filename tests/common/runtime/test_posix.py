@@ -188,6 +188,7 @@ def test_descriptor_in_use_is_closed_when_its_user_is_done(tmp_path: Path) -> No
         os.fstat(descriptor)
 
 
+@pytest.mark.extended
 def test_readers_in_other_threads_see_whole_appends(tmp_path: Path) -> None:
     file = PosixFileSystem().open(tmp_path / "file", create=True)
     wrong: list[bytes] = []

@@ -19,6 +19,7 @@ def test_output_and_status_are_returned():
     assert (done.returncode, done.stdout, done.stderr) == (3, "grüß\n", "failed\n")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("script", ["exec sleep 600", "while :; do :; done"])
 def test_program_that_hangs_or_spins_times_out(script):
     with pytest.raises(subprocess.TimeoutExpired):

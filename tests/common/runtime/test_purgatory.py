@@ -264,6 +264,7 @@ async def test_deadline_that_has_passed_already_expires_at_once() -> None:
     assert await purgatory.wait([("p", 1)], deadline_ms=0) is Outcome.EXPIRED
 
 
+@pytest.mark.extended
 async def test_ten_thousand_waiters_are_cheap() -> None:
     purgatory: Purgatory[int] = Purgatory(HandClock())
     woken: list[Outcome | OttlaError] = []

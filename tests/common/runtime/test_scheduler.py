@@ -105,6 +105,7 @@ def test_request_on_an_idle_loop_runs_without_returning_to_the_loop(machine):
     assert order[0] == "request"
 
 
+@pytest.mark.extended
 def test_iterations_stay_short_when_every_lane_is_flooded(machine):
     for work in Work:
         machine.flood(work.value, work, connections=200)

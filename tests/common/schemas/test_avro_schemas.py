@@ -225,6 +225,7 @@ def random_value(schema, rng):
     return values.get(schema.type)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(10, quick=1))
 def test_verdict_is_the_librarys_and_old_data_is_readable_after_a_compatible_change(seed):
     rng, accepted = random.Random(seed), 0

@@ -153,6 +153,7 @@ def test_thousand_items_take_little_cpu_time(name):
     assert time.process_time() - start < 5
 
 
+@pytest.mark.extended
 def test_list_of_codes_can_grow_but_not_shrink():
     old, new = (json_schema({"oneOf": list(map(code, range(count)))}) for count in (300, 301))
 

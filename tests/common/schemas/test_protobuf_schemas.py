@@ -301,6 +301,7 @@ def random_record(schema, rng):
     return result
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(10, quick=1))
 def test_old_records_lose_no_field_after_a_compatible_change(seed):
     rng, accepted = random.Random(seed), 0

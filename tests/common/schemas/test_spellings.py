@@ -174,6 +174,7 @@ def random_document(rng, depth=0):
     return {rng.choice(KEYWORDS): value() for _ in range(rng.randrange(3))}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(50, quick=1))
 def test_check_by_forms_agrees_with_the_library(seed):
     rng = random.Random(seed)

@@ -100,6 +100,7 @@ async def test_clock_skew_extends_a_token_by_that_much_only(provider):
         await verifier.verify(provider.token("ann", exp=now_s - 110))
 
 
+@pytest.mark.extended
 async def test_claims_of_an_accepted_token_are_rejected_with_another_signature(provider):
     verifier, token = verifier_of(provider), signed(provider.keys["first"])
     await verifier.verify(token)
@@ -111,6 +112,7 @@ async def test_claims_of_an_accepted_token_are_rejected_with_another_signature(p
             await verifier.verify(wrong)
 
 
+@pytest.mark.extended
 async def test_sasl_exchange_that_failed_accepts_no_second_token(provider):
     exchange = BearerExchange(verifier_of(provider))
 

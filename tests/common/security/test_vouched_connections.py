@@ -121,6 +121,7 @@ async def test_idle_connections_of_the_withdrawn_ca_end_on_each_port_and_no_othe
     assert not any(each.done() for each in new)
 
 
+@pytest.mark.extended
 async def test_on_a_port_of_grpc_only_what_the_remaining_ca_vouches_for_stays(secured):
     await secured.start()
     intermediate = issue("CN=intermediate", NEW, signs=True)
@@ -165,6 +166,7 @@ async def test_renewals_close_no_channel_between_brokers_that_has_a_call(secured
     assert not call.done()
 
 
+@pytest.mark.extended
 async def test_follower_that_waits_for_its_leader_takes_new_certificates(secured):
     await secured.start()
     right = channel_credentials(**secured.files(NEW))

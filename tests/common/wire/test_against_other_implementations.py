@@ -27,6 +27,7 @@ def problems_of(kind: Kind, maker: Maker) -> list[str]:
     return found
 
 
+@pytest.mark.extended
 def test_every_message_is_written_and_read_as_kio_does() -> None:
     maker = Maker(seed=1)
 
@@ -52,6 +53,7 @@ def representative(kinds: list[Kind]) -> list[Kind]:
 
 
 # It reads its own files in a way that Python has deprecated.
+@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore:.*_text is deprecated:DeprecationWarning")
 def test_kafka_python_reads_every_message_that_it_knows_and_writes_the_same_bytes() -> None:
     maker = Maker(seed=2)

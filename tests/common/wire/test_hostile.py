@@ -249,6 +249,7 @@ def test_every_request_cut_short_anywhere_is_refused() -> None:
     assert accepted == []
 
 
+@pytest.mark.extended
 def test_flipped_bytes_are_refused_or_mean_something_else() -> None:
     random = Random(6)
     for kind in all_requests():

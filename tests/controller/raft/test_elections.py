@@ -59,6 +59,7 @@ def test_quorum_of_one_leads_after_its_first_tick() -> None:
     assert engine.applied_index == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("voters", [2, 3, 4, 5])
 def test_cluster_finds_a_leader_within_a_few_timeouts(voters: int) -> None:
     for seed in range(5):
@@ -289,6 +290,7 @@ def milliseconds_until_somebody_leads(cluster: Cluster) -> int:
     return cluster.clock.now_ms() - start_ms
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("voters", [3, 5])
 def test_cluster_that_starts_elects_within_two_campaign_delays(voters: int) -> None:
     for seed in range(20):
@@ -299,6 +301,7 @@ def test_cluster_that_starts_elects_within_two_campaign_delays(voters: int) -> N
         assert took_ms <= 2 * cluster.settings.campaign_delay_max_ms + 10
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("voters", [3, 5])
 def test_end_of_the_link_to_the_leader_is_followed_by_an_election(voters: int) -> None:
     for seed in range(20):
@@ -311,6 +314,7 @@ def test_end_of_the_link_to_the_leader_is_followed_by_an_election(voters: int) -
         assert took_ms <= 2 * cluster.settings.campaign_delay_max_ms + 10
 
 
+@pytest.mark.extended
 def test_voter_that_learns_of_the_end_late_costs_no_election_timeout() -> None:
     for seed in range(20):
         cluster = Cluster(3, seed=seed)
@@ -324,6 +328,7 @@ def test_voter_that_learns_of_the_end_late_costs_no_election_timeout() -> None:
         assert took_ms <= 2 * cluster.settings.campaign_delay_max_ms + 10
 
 
+@pytest.mark.extended
 def test_voter_whose_log_is_ahead_soon_asks_after_it_refused_another() -> None:
     for seed in range(20):
         cluster = Cluster(3, seed=seed)
@@ -339,6 +344,7 @@ def test_voter_whose_log_is_ahead_soon_asks_after_it_refused_another() -> None:
         assert took_ms <= 4 * cluster.settings.campaign_delay_max_ms
 
 
+@pytest.mark.extended
 def test_voter_that_asked_too_early_soon_asks_again() -> None:
     """The voter that notices the end later lacks an entry, so only the early one can lead."""
     for seed in range(20):

@@ -186,6 +186,7 @@ def test_closed_engine_is_not_to_be_used() -> None:
         engine.tick()
 
 
+@pytest.mark.extended
 def test_every_proposal_is_answered_exactly_once_whatever_happens() -> None:
     cluster = Cluster(3, seed=4)
     answers = []

@@ -33,16 +33,19 @@ def _quiet_pysyncobj() -> Iterator[None]:
     logger.setLevel(level)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 12, first=FIRST_SEED))
 def test_three_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(3, seed=seed), seed=seed).run(steps=1_500)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(SEEDS, quick=SEEDS // 12, first=FIRST_SEED))
 def test_five_voters_keep_every_promise(seed: int) -> None:
     Life(HardenedSubject(5, seed=seed), seed=seed).run(steps=2_500)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 12, first=FIRST_SEED))
 def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) -> None:
     """A transport must not do that; if one does, it costs time, until its links are replaced."""
@@ -51,12 +54,14 @@ def test_links_that_repeat_delay_and_lose_messages_cost_no_promise(seed: int) ->
     Life(subject, seed=seed).run(steps=1_500)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("voters", [3, 5])
 @pytest.mark.parametrize("seed", seeds(SEEDS // 2, quick=SEEDS // 12, first=FIRST_SEED))
 def test_voters_with_older_directories_cost_no_promise(seed: int, voters: int) -> None:
     RestoringLife(HardenedSubject(voters, seed=seed), seed=seed).run(steps=1_500)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(SEEDS, quick=1, first=FIRST_SEED))
 def test_changing_voters_keep_every_promise(seed):
     founders = (3, 1, 5)[seed % 3]
@@ -107,6 +112,7 @@ def test_stock_pysyncobj_breaks_a_promise_in_the_same_world(voters: int, tmp_pat
     assert broken
 
 
+@pytest.mark.extended
 def test_every_run_does_something() -> None:
     life = Life(HardenedSubject(3, seed=1), seed=1)
     life.run(steps=1_500)
@@ -115,6 +121,7 @@ def test_every_run_does_something() -> None:
     assert len(life.subject.acknowledged) > 20
 
 
+@pytest.mark.extended
 def test_one_seed_gives_one_history() -> None:
     lives = [Life(HardenedSubject(3, seed=5), seed=5) for _ in range(2)]
     for life in lives:

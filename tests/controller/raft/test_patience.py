@@ -36,6 +36,7 @@ def after_a_crash_beside_a_slow_voter(sync_ms, seed=0):
     return cluster
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("sync_ms", [1_200, 2_000, 10_000])
 def test_slow_voter_elects_and_keeps_a_leader(sync_ms, seed):
@@ -65,6 +66,7 @@ def test_leader_steps_down_as_early_as_ever_once_its_voters_are_fast_again():
     assert cluster.engines[leader].role is not Role.LEADER
 
 
+@pytest.mark.extended
 def test_followers_replace_a_patient_leader_as_early_as_ever():
     cluster = after_a_crash_beside_a_slow_voter(10_000)
     cluster.restart(1)

@@ -93,6 +93,7 @@ def test_nothing_of_ours_imports_pickle() -> None:
             assert not any("pickle" in name or "marshal" in name for name in imported), path
 
 
+@pytest.mark.extended
 def test_cluster_never_pickles() -> None:
     """In a process where every pickle function raises, from before the engine is loaded."""
     program = """
@@ -145,6 +146,7 @@ def test_stock_pysyncobj_is_left_as_it_was() -> None:
     assert not isinstance(stock_module.pickle, stock._Refuser)
 
 
+@pytest.mark.extended
 def test_engine_opens_no_file_descriptor_and_starts_no_thread() -> None:
     program = """
 import os, threading

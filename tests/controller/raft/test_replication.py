@@ -443,6 +443,7 @@ def test_nothing_is_kept_of_observers_that_left() -> None:
     assert kept == []
 
 
+@pytest.mark.extended
 def test_storm_of_returning_observers_ends_with_all_up_to_date() -> None:
     cluster = Cluster(3, observers=20)
     cluster.elect(1)

@@ -1,5 +1,7 @@
 """The history of attempts has the last day, per minute, in bounded memory."""
 
+import pytest
+
 from ottla.coordinator.delivery.history import COUNTS_MAX, HISTORY_MS, MINUTE_MS, AttemptHistory
 from ottla.model.jobs import MinuteCounts
 
@@ -16,6 +18,7 @@ def test_attempts_are_summed_per_key_and_minute_for_a_day():
     assert history.of("mail", wall_ms=HISTORY_MS) == [second]
 
 
+@pytest.mark.extended
 def test_the_oldest_minutes_are_dropped_at_the_limit_of_counts():
     history = AttemptHistory()
     for minute in range(101):

@@ -51,6 +51,7 @@ async def is_closed(reader):
     return reader.at_eof() or reader.exception() is not None
 
 
+@pytest.mark.extended
 async def test_kafka_client_displaces_a_stranger_and_not_a_client_that_has_logged_in(secured):
     async with AsyncExitStack() as stack:
         idle = await secured.connect()
@@ -62,6 +63,7 @@ async def test_kafka_client_displaces_a_stranger_and_not_a_client_that_has_logge
         assert (await secured.log_in(idle)).error_code == 0
 
 
+@pytest.mark.extended
 async def test_more_kafka_clients_than_places_all_log_in_at_once(secured):
     clients = [await secured.connect() for _ in range(2 * PLACES)]
 
@@ -70,6 +72,7 @@ async def test_more_kafka_clients_than_places_all_log_in_at_once(secured):
     assert {each.error_code for each in responses} == {0}
 
 
+@pytest.mark.extended
 async def test_follower_displaces_a_stranger(tmp_path):
     async with Site(tmp_path, has_tls=False) as site:
         address = await site.our_leader()
@@ -79,6 +82,7 @@ async def test_follower_displaces_a_stranger(tmp_path):
         assert await is_closed(readers[0])
 
 
+@pytest.mark.extended
 async def test_excess_of_incomplete_http_requests_is_closed_while_probes_are_served(secured):
     async with AsyncExitStack() as stack:
         readers = await flood(stack, secured.http_port, b"GET / HTTP/1.1\r\nA: b", PLACES + 1)

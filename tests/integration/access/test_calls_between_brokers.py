@@ -149,12 +149,14 @@ async def cluster(tmp_path, certificates):
 # --- Who is served ---
 
 
+@pytest.mark.extended
 async def test_cluster_without_restrictions_needs_no_proof(cluster):
     await cluster.start({})
 
     assert await cluster.outcomes() == SERVED
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("settings", "tls"),
     [
@@ -174,6 +176,7 @@ async def test_restricted_broker_rejects_a_caller_without_proof(cluster, setting
     assert await cluster.outcomes(tls=tls) == REJECTED
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tls", [{}, TLS])
 async def test_only_the_brokers_secret_is_proof(cluster, tls):
     await cluster.start({**RULES, **SECRET, **tls})
@@ -182,6 +185,7 @@ async def test_only_the_brokers_secret_is_proof(cluster, tls):
     assert await cluster.outcomes(secret=NEW, tls=bool(tls)) == REJECTED
 
 
+@pytest.mark.extended
 async def test_no_secret_is_proof_for_a_broker_that_has_none(cluster):
     await cluster.start(RULES)
 
@@ -195,12 +199,14 @@ async def test_only_a_brokers_certificate_is_proof(cluster):
     assert await cluster.outcomes(tls=True, certificate="client") == REJECTED
 
 
+@pytest.mark.extended
 async def test_wrong_secret_is_rejected_before_any_is_required(cluster):
     await cluster.start(SECRET)
 
     assert await cluster.outcomes(secret=NEW) == REJECTED
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("listeners", "voter_at", "one", "two"),
     [
@@ -226,6 +232,7 @@ async def kafka_client(broker):
     client.writer.close()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("settings", "commit", "is_rejected"),
     [(RULES, True, True), (RULES, False, False), ({}, True, False)],
@@ -253,6 +260,7 @@ async def test_new_broker_that_could_not_authenticate_does_not_start(cluster):
             await cluster.start(RULES, 1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "secrets", [(OLD, f"{OLD},{NEW}"), (f"{OLD},{NEW}", f"{NEW},{OLD}"), (f"{NEW},{OLD}", NEW)]
 )
@@ -263,6 +271,7 @@ async def test_brokers_replicate_in_each_round_of_a_rotation(cluster, secrets):
     await cluster.assert_replicates("orders")
 
 
+@pytest.mark.extended
 async def test_secret_is_not_described(cluster):
     await cluster.start(SECRET)
 
@@ -276,6 +285,7 @@ async def test_secret_is_not_described(cluster):
 # --- Clusters in which 0.7.0 waived authentication ---
 
 
+@pytest.mark.extended
 async def test_broker_of_a_waived_cluster_does_not_start_and_names_the_steps(cluster):
     await cluster.leave_data_with_a_waiver(2)
 
@@ -283,6 +293,7 @@ async def test_broker_of_a_waived_cluster_does_not_start_and_names_the_steps(clu
         await cluster.start(RULES, 1)
 
 
+@pytest.mark.extended
 async def test_waived_cluster_replicates_with_a_secret_and_rejects_other_callers(cluster):
     await cluster.leave_data_with_a_waiver(2)
 
@@ -293,6 +304,7 @@ async def test_waived_cluster_replicates_with_a_secret_and_rejects_other_callers
     assert (await cluster.outcomes(0), await cluster.outcomes(1)) == (REJECTED, REJECTED)
 
 
+@pytest.mark.extended
 async def test_new_directory_has_the_line_that_rules_out_a_waiver_after_a_downgrade(cluster):
     await cluster.start({})
 

@@ -106,6 +106,7 @@ async def test_password_is_enough_for_records_larger_than_any_buffer(tmp_path):
             assert [(await consumer.getone()).value for _ in values] == values
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "settings",
     [{}, pytest.param({**RULES, "allow.everyone.if.no.acl.found": "true"}, marks=pytest.mark.slow)],

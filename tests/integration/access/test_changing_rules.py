@@ -45,6 +45,7 @@ async def ensure_private_topic(broker):
         await broker.create_topic(PRIVATE)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", REMEMBERING)
 async def test_denial_that_is_added_and_removed_applies_at_once_each_time(broker, name):
     denial = rule("all topic", permission=Permission.DENY)
@@ -57,6 +58,7 @@ async def test_denial_that_is_added_and_removed_applies_at_once_each_time(broker
         await broker.set_rules(rule("all topic"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("changes", "applies"),
     [
@@ -238,6 +240,7 @@ async def test_one_forbidden_topic_keeps_all_partitions_out_of_a_transaction(bro
     assert not (await broker.admin.describe_transaction(TRANSACTIONAL_ID)).partitions
 
 
+@pytest.mark.extended
 async def test_transaction_is_described_without_topics_that_the_user_may_not_describe(broker):
     await ensure_private_topic(broker)
     await broker.grant(holding("describe topic", "describe transactional_id"))

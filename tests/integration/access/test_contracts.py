@@ -12,6 +12,7 @@ from tests.integration.access.secured_broker import PASSWORD, USER, rule
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
+@pytest.mark.extended
 async def test_writer_without_the_right_to_read_follows_hash_and_schema(broker):
     topic, key = broker.unused_topic_name(), b"c3"  # whose hashes differ
     await broker.admin.create_topics([NewTopic(topic, 6)])

@@ -51,6 +51,7 @@ async def why_letters_wait(broker, queue):
     return described
 
 
+@pytest.mark.extended
 async def test_letters_wait_until_their_author_may_read_a_topic_that_the_group_reads_later(broker):
     await broker.create_topic("dlq.trap", ACCEPTS_LETTERS)
     await broker.set_rules(rule("alter_configs group", "payroll"), rule("all topic", "dlq.trap"))
@@ -94,6 +95,7 @@ async def test_user_without_read_rights_creates_a_queue_whose_letters_are_writte
     assert await letters_of(broker, "mail")
 
 
+@pytest.mark.extended
 async def test_reader_of_letters_needs_read_on_the_source_to_enable_copies(broker):
     await broker.admin.create_queue("tax", configs={dead_letters.COPY_SETTING: "false"})
     await broker.set_rules(rule("alter_configs group", "tax"), rule("read topic", "dlq.tax"))
@@ -110,6 +112,7 @@ async def test_client_cannot_name_an_author(broker):
         await alter_as_user(broker, "any", {key: "127.0.0.1;User:ANONYMOUS"})
 
 
+@pytest.mark.extended
 async def test_deleted_queue_leaves_no_author(broker):
     await broker.set_rules(rule("all group", "temporary"), rule("all topic", "temporary"),
                            rule("all topic", "dlq.temporary"))  # fmt: skip
@@ -120,6 +123,7 @@ async def test_deleted_queue_leaves_no_author(broker):
     assert "temporary" not in broker.broker._image().group_configs
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "headers",
     [

@@ -62,6 +62,7 @@ async def is_closed(reader):
     return reader.at_eof()
 
 
+@pytest.mark.extended
 @each_change
 async def test_kafka_connection_is_closed(broker, change):
     await change(broker.admin)
@@ -69,6 +70,7 @@ async def test_kafka_connection_is_closed(broker, change):
     assert await is_closed(broker.kafka.reader)
 
 
+@pytest.mark.extended
 @each_change
 async def test_grpc_stream_is_ended(broker, change):
     stream = cluster_pb2_grpc.ClusterStub(broker.channel).WatchMetadata(
@@ -85,6 +87,7 @@ async def test_grpc_stream_is_ended(broker, change):
         _ = [each async for each in changes]
 
 
+@pytest.mark.extended
 @each_change
 async def test_event_stream_of_http_is_ended(broker, change):
     reader, writer = await asyncio.open_connection("127.0.0.1", broker.http_port)
@@ -100,6 +103,7 @@ async def test_event_stream_of_http_is_ended(broker, change):
     writer.close()
 
 
+@pytest.mark.extended
 @each_change
 async def test_consumer_fails_instead_of_reading_on(broker, change):
     async with Consumer(TOPIC, bootstrap_servers=broker.address, **LOGIN) as consumer:
@@ -113,6 +117,7 @@ async def test_consumer_fails_instead_of_reading_on(broker, change):
             await asyncio.wait_for(consumer.getone(), WAIT_S)
 
 
+@pytest.mark.extended
 async def test_consumer_continues_if_its_password_is_set_again(broker):
     async with Consumer(TOPIC, bootstrap_servers=broker.address, **LOGIN) as consumer:
         await consumer.seek_to_beginning()
@@ -124,6 +129,7 @@ async def test_consumer_continues_if_its_password_is_set_again(broker):
         assert (await asyncio.wait_for(consumer.getone(), WAIT_S)).value == b"later"
 
 
+@pytest.mark.extended
 async def test_connections_of_other_users_stay_open(broker):
     await broker.admin.set_password("bob", "secret")
     await broker.admin.delete_user("bob")
@@ -131,6 +137,7 @@ async def test_connections_of_other_users_stay_open(broker):
     assert (await exchange(broker.kafka, ApiVersionsRequest(), 0)).error_code == 0
 
 
+@pytest.mark.extended
 async def test_user_who_changes_its_own_password_by_grpc_gets_the_response(broker):
     async with Admin(broker.address, **LOGIN) as own:
         await own.set_password(USER, "another")
@@ -138,6 +145,7 @@ async def test_user_who_changes_its_own_password_by_grpc_gets_the_response(broke
     assert (await broker.log_in(await broker.connect(), password="another")).error_code == 0
 
 
+@pytest.mark.extended
 async def test_user_who_removes_itself_by_kafka_gets_the_response_and_is_disconnected(broker):
     deletions = [ScramCredentialDeletion(name=USER, mechanism=each) for each in ScramMechanism]
 
@@ -181,6 +189,7 @@ async def test_call_that_is_cancelled_during_its_login_is_no_longer_counted():
     assert await calls.wait_idle(timeout_ms=1)
 
 
+@pytest.mark.extended
 async def test_login_is_repeated_if_the_password_changes_while_it_is_checked():
     of = UserMechanism(USER, ScramMechanism.SHA_256)
     kept = {of: credential_for(PASSWORD, of.mechanism)}

@@ -36,6 +36,7 @@ async def test_user_who_may_erase_stores_the_erasure_with_the_backups(broker, st
     assert (erasure_count(store), len(status.confirmed_by)) == (1, 1)
 
 
+@pytest.mark.extended
 async def test_restore_reads_the_erasures_through_a_known_location(broker, store):  # noqa: F811
     selection = Selection(store, topic=TOPIC)
 

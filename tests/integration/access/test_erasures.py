@@ -44,6 +44,7 @@ def as_user(broker):
     return Admin(broker.address, username=USER, password=PASSWORD)
 
 
+@pytest.mark.extended
 async def test_erasure_reaches_the_records_that_were_written_before_it(broker):
     await broker.store(TOPIC, b"before", key=KEY)
 
@@ -55,6 +56,7 @@ async def test_erasure_reaches_the_records_that_were_written_before_it(broker):
     assert status.topics[0].offsets == (OffsetRange(partition=0, end_offset=3),)
 
 
+@pytest.mark.extended
 async def test_audit_log_has_the_user_and_the_number_of_keys_but_no_key(broker, events, caplog):  # noqa: F811
     await broker.set_rules(rule("delete topic"))
 
@@ -67,6 +69,7 @@ async def test_audit_log_has_the_user_and_the_number_of_keys_but_no_key(broker, 
     assert KEY.decode() not in repr([vars(each) for each in caplog.records])
 
 
+@pytest.mark.extended
 async def test_erasure_needs_the_right_to_delete_on_each_topic(broker):
     await broker.create_topic("other")
     await broker.set_rules(rule("delete topic"), rule("read topic", "other"))
@@ -78,6 +81,7 @@ async def test_erasure_needs_the_right_to_delete_on_each_topic(broker):
     assert await broker.admin.describe_erasures() == []
 
 
+@pytest.mark.extended
 async def test_status_hides_the_topics_and_groups_that_the_user_may_not_describe(broker):
     await broker.create_topic("other")
     hidden = await broker.admin.erase([TOPIC, "other"], keys=[KEY])
@@ -94,6 +98,7 @@ async def test_status_hides_the_topics_and_groups_that_the_user_may_not_describe
     assert (await broker.admin.describe_erasures(["seen"]))[0].readers == (GROUP,)
 
 
+@pytest.mark.extended
 async def test_repeated_request_changes_nothing_and_another_with_its_id_is_rejected(broker):
     first = {"keys": [KEY], "offsets": [OffsetRange(partition=0, start_offset=1)]}
     await broker.admin.erase([TOPIC], **first, erasure_id="one")
@@ -153,6 +158,7 @@ async def test_wrong_request_is_rejected_and_records_nothing(broker):
     assert await broker.admin.describe_erasures() == []
 
 
+@pytest.mark.extended
 async def test_erasure_of_a_previewed_topic_spares_a_new_topic_of_that_name(broker):
     previewed = await broker.create_topic("web")
     await broker.admin.delete_topics(["web"])
@@ -168,12 +174,14 @@ async def test_unknown_id_is_an_error_and_not_an_empty_list(broker):
         await broker.admin.describe_erasures(["typo"])
 
 
+@pytest.mark.extended
 async def test_list_has_all_erasures_of_several_pages_in_order(broker):
     ids = [await broker.admin.erase([TOPIC], keys=[KEY]) for _ in range(PAGE_ERASURES_MAX + 1)]
 
     assert [each.erasure_id for each in await broker.admin.describe_erasures()] == ids
 
 
+@pytest.mark.extended
 async def test_readers_are_unknown_if_the_requester_may_not_list_all_groups(broker):
     await broker.set_rules(rule("delete topic"))
 
@@ -185,6 +193,7 @@ async def test_readers_are_unknown_if_the_requester_may_not_list_all_groups(brok
     assert (await broker.admin.describe_erasures())[0].readers is None
 
 
+@pytest.mark.extended
 async def test_keys_never_apply_to_the_internal_topics_of_an_application(broker):
     await broker.create_topic("changelog__app")
 
@@ -196,6 +205,7 @@ async def test_keys_never_apply_to_the_internal_topics_of_an_application(broker)
         await broker.admin.erase(["changelog__app"], keys=[b"7"])
 
 
+@pytest.mark.extended
 async def test_erasure_is_not_done_while_a_journal_with_a_bad_sector_is_kept(broker):
     async def reasons():
         (status,) = await broker.admin.describe_erasures()

@@ -34,6 +34,7 @@ async def waited_for(admin):
     return [each.name for each in status.holders if each.name]
 
 
+@pytest.mark.extended
 async def test_erasure_waits_for_a_copy_until_it_confirms(broker):
     await catch_up(broker.admin, LOADER)
     await broker.admin.erase([TOPIC], keys=[KEY])
@@ -46,6 +47,7 @@ async def test_erasure_waits_for_a_copy_until_it_confirms(broker):
     assert await waited_for(broker.admin) == []
 
 
+@pytest.mark.extended
 async def test_erasure_does_not_wait_for_a_copy_of_other_topics(broker):
     await catch_up(broker.admin, replace(LOADER, topics=("other",)))
 
@@ -54,6 +56,7 @@ async def test_erasure_does_not_wait_for_a_copy_of_other_topics(broker):
     assert await waited_for(broker.admin) == []
 
 
+@pytest.mark.extended
 async def test_count_of_another_cluster_confirms_nothing(broker):
     await broker.admin.erase([TOPIC], keys=[KEY])
 
@@ -73,6 +76,7 @@ async def test_forgotten_copy_is_not_waited_for(broker):
         await broker.admin.forget_copy("load")
 
 
+@pytest.mark.extended
 async def test_reader_may_report_a_copy_but_not_forget_it(broker):
     await broker.set_rules(rule("read topic"))
 
@@ -94,6 +98,7 @@ async def test_copy_learns_nothing_of_other_topics(broker):
     assert Selector(erasure, topic).has_identity(b"7")
 
 
+@pytest.mark.extended
 async def test_id_of_a_known_location_is_the_only_right_that_it_needs(broker):
     await catch_up(broker.admin, LOCATION)
     await broker.admin.erase([TOPIC], keys=[KEY])
@@ -123,6 +128,7 @@ async def test_status_includes_the_repeats_of_an_erasure(broker):
     assert await waited_for(broker.admin) == ["/backups"]
 
 
+@pytest.mark.extended
 async def test_erasure_cannot_be_repeated_in_an_ordinary_topic(broker):
     erasure_id = await broker.admin.erase([TOPIC], keys=[KEY])
 

@@ -40,6 +40,7 @@ async def codes(broker, key, version, **values):
     return set(error_codes(await send(broker, key, version, **values))) - {0}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("key", "version", "values"), BY_ID, ids=[each[0] for each in BY_ID])
 async def test_id_of_a_hidden_topic_is_rejected_without_its_name(broker, key, version, values):
     await broker.grant(holding("all group"))

@@ -39,6 +39,7 @@ def test_repeated_denial_is_logged_again_after_a_pause(deny, clock, caplog):
     assert counts == [1, 1, 2]
 
 
+@pytest.mark.extended
 def test_new_denial_is_logged_after_more_than_can_be_remembered(deny, caplog):
     for number in range(SMALL_CACHE_BYTES_MAX // entry_bytes()):
         deny(str(number))

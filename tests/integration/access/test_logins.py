@@ -68,6 +68,7 @@ async def accepted_by(broker, user, password):
     return [login.error_code == 0, status is not UNAUTHENTICATED, page.status != 401]
 
 
+@pytest.mark.extended
 async def test_request_before_the_login_closes_the_connection(broker):
     fresh, begun = await broker.connect(), await broker.connect()
     await exchange(begun, SaslHandshakeRequest(mechanism="PLAIN"), 1)
@@ -89,6 +90,7 @@ async def test_second_login_with_a_wrong_password_or_as_another_user_ends_the_se
     assert await is_disconnected_by_a_request(client)
 
 
+@pytest.mark.extended
 async def test_password_that_was_accepted_is_rejected_after_a_change_or_removal(broker):
     for current, other in (("first", "second"), ("second", "first"), ("first", "second")):
         await broker.admin.set_password("dora", current)
@@ -145,6 +147,7 @@ async def test_rejected_token_does_not_log_in(broker, provider):
     assert await is_disconnected_by_a_request(client)
 
 
+@pytest.mark.extended
 async def test_connections_and_streams_end_with_their_token_unless_it_is_renewed(broker, provider):
     await broker.grant(holding("read topic"))
     expiring, renewed = await broker.connect(), await broker.connect()
@@ -195,6 +198,7 @@ async def may_list_users_by_grpc(address, **options):
     return True
 
 
+@pytest.mark.extended
 async def test_certificate_has_the_rights_of_its_subject_in_both_protocols(tmp_path):
     make_certificates(tmp_path, brokers=1, hosts=(), clients=("admin", "guest"), days=1)
 
@@ -217,6 +221,7 @@ async def test_certificate_has_the_rights_of_its_subject_in_both_protocols(tmp_p
             assert [by_kafka, by_grpc] == [name == "admin"] * 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("changes", "by_kafka", "by_grpc"),
     [

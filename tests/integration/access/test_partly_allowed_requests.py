@@ -276,6 +276,7 @@ def test_image_counts_only_the_topics_that_may_be_described():
     assert len(AuthorizedClusterService(cluster, cluster.authorizer).image.topics) == 1
 
 
+@pytest.mark.extended
 def test_images_of_only_the_latest_callers_are_kept():
     cluster = Cluster()
     service = AuthorizedClusterService(cluster, cluster.authorizer)

@@ -52,6 +52,7 @@ def start(running):
     return run
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("before", "after", "missing"),
     [
@@ -78,6 +79,7 @@ async def test_protection_is_removed_by_one_start_and_returns_with_the_settings(
         await start({})
 
 
+@pytest.mark.extended
 async def test_rules_of_data_that_was_opened_do_not_protect_it_again(running, start):
     async with running(RULES) as address, Admin(address) as admin:
         await admin.create_acls([rule("read topic")])
@@ -85,6 +87,7 @@ async def test_rules_of_data_that_was_opened_do_not_protect_it_again(running, st
     await start(RESET, {})
 
 
+@pytest.mark.extended
 async def test_login_on_every_kafka_listener_closes_grpc_to_all_but_users(running):
     async with running({}) as address, Admin(address) as admin:
         await admin.set_password("ann", "secret")
@@ -121,6 +124,7 @@ def mode(path):
     return stat.S_IMODE(path.stat().st_mode)
 
 
+@pytest.mark.extended
 async def test_no_other_account_can_read_a_brokers_files(running, tmp_path):
     tmp_path.chmod(0o755)
     async with running({}) as address, Producer(address) as producer:

@@ -12,6 +12,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 KEEP = {ConfigResource.group(TOPIC): [ConfigChange(KEEP_UNFINISHED, "true")]}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("right", ["create topic", "alter_configs topic"])
 async def test_keeping_unfinished_records_needs_a_right_on_the_topic(broker, right):
     address, of_group = str(broker.broker.grpc_address), rule("all group", TOPIC)

@@ -27,6 +27,7 @@ async def produce(broker, client, version):
     return (await exchange(client, request, version)).responses[0].partition_responses[0].error_code
 
 
+@pytest.mark.extended
 async def test_repeated_request_is_denied_once_its_acl_is_deleted(broker, version):
     await broker.set_rules(rule("write topic"))
     assert [await produce(broker, broker.kafka, version) for _ in range(2)] == [0, 0]

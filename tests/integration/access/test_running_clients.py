@@ -67,6 +67,7 @@ async def next_offset(consumer):
                 return (await consumer.getone()).offset
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("in_group", [pytest.param(False, marks=pytest.mark.slow), True])
 @pytest.mark.parametrize("right", ["read topic", pytest.param("all topic", marks=pytest.mark.slow)])
 async def test_consumer_continues_each_time_that_its_rule_returns(broker, right, in_group):

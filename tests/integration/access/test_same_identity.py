@@ -97,6 +97,7 @@ def bearer(token):
     return f"n,,\x01auth=Bearer {token}\x01\x01".encode()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "seed", [4, 8, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(9, 45))]
 )
@@ -210,6 +211,7 @@ async def test_quotas_see_any_client_id_unchanged_by_grpc():
     assert [client_id for _, client_id in found] == ids
 
 
+@pytest.mark.extended
 async def test_quotas_see_the_user_by_grpc_where_no_login_is_required():
     logins = [(USER, PASSWORD), (USER, "guess"), ("eve", PASSWORD)]
 

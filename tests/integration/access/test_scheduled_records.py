@@ -80,6 +80,7 @@ async def by_kafka(broker, *records, transactional_id=None, **options):
     return (await exchange(broker.kafka, request, 12)).responses[0].partition_responses[0]
 
 
+@pytest.mark.extended
 async def test_only_the_latest_version_of_a_record_that_is_not_cancelled_arrives(broker):
     address, topic = await prepared(broker), broker.unused_topic_name()
     await broker.admin.create_topics([NewTopic(topic, partitions=3)])

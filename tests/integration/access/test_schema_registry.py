@@ -44,6 +44,7 @@ def test_every_route_has_a_row():
     assert {row.request for row in REGISTRY_ROWS} == REGISTRY_ROUTES
 
 
+@pytest.mark.extended
 @in_module_loop
 @pytest.mark.parametrize("held", [case(held) for held in sorted(ROWS, key=str)])
 async def test_user_is_served_exactly_what_its_rights_allow(broker, held):

@@ -72,6 +72,7 @@ def settings():
     return {"quota.window.num": "1"}
 
 
+@pytest.mark.extended
 async def test_every_kafka_request_has_a_row(broker):
     assert {row.request for row in KAFKA_ROWS} | BEFORE_LOGIN == set(await served_versions(broker))
 
@@ -154,6 +155,7 @@ async def grant_everything(broker):
     await broker.store(SCHEDULED_RECORDS, SECRET.encode(), headers)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", WRITERS)
 async def test_no_right_lets_a_client_write_to_an_internal_topic(broker, name):
     await grant_everything(broker)
@@ -165,6 +167,7 @@ async def test_no_right_lets_a_client_write_to_an_internal_topic(broker, name):
     ), reasons
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", READERS)
 async def test_no_right_lets_a_client_read_scheduled_records(broker, name):
     await grant_everything(broker)

@@ -150,6 +150,7 @@ async def store_by_kafka(broker, **values):
     assert set(error_codes(await send(broker, "CREATE_ACLS", 3, **fields))) == {0}
 
 
+@pytest.mark.extended
 async def test_command_rejects_the_rule_and_stores_it_only_by_force(broker):
     await broker.set_rules()
 
@@ -214,6 +215,7 @@ async def test_omitted_host_means_every_host_over_grpc(broker):
     assert await broker.admin.list_acls() == [LITERAL._replace(host="*")]
 
 
+@pytest.mark.extended
 async def test_console_rejects_a_rule_and_a_quota(broker):
     await broker.set_rules(rule("all cluster"))
 

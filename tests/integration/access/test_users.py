@@ -68,6 +68,7 @@ async def test_command_removes_no_user_and_no_rule_without_confirmation(broker):
     assert await broker.admin.list_acls() == [ALLOWS]
 
 
+@pytest.mark.extended
 async def test_rule_is_kept_where_its_removal_would_open_the_topic_to_everybody():
     broker = SecuredBroker({"allow.everyone.if.no.acl.found": "true"})
     await broker.start()
@@ -90,6 +91,7 @@ async def test_user_cannot_remove_itself(broker):
             await plan_removal(own, USER)
 
 
+@pytest.mark.extended
 async def test_console_asks_again_if_the_user_has_another_rule_by_now(broker):
     await broker.admin.set_password("bob", "x")
     await broker.set_rules()
@@ -122,6 +124,7 @@ async def test_permission_test_of_the_console_takes_an_address(broker, host, ver
     assert f"{verdict}: " in page.text
 
 
+@pytest.mark.extended
 async def test_deny_rule_for_a_super_user_is_rejected_and_a_stored_one_reported(broker):
     await broker.set_rules(DENIES)
     await broker.admin.create_acls([DENIES._replace(principal="User:ANONYMOUS")], force=True)

@@ -83,6 +83,7 @@ def app(plain):
     return plain
 
 
+@pytest.mark.extended
 def test_refused_reset_names_the_command_that_takes_the_state_back_too(user, app):
     refusal = user.run("group", "reset-offsets", app.group, "--to-earliest", "--yes", status=1)
     assert "state" in refusal
@@ -105,6 +106,7 @@ def test_commands_do_not_delete_the_offsets_alone(user, app):
     assert app.offset() == 6
 
 
+@pytest.mark.extended
 def test_admin_does_not_take_back_the_offsets_alone(app):
     with pytest.raises(PolicyViolationError, match="group reprocess"):
         app.admin.alter_group_offsets(app.group, {app.input: 5})
@@ -142,6 +144,7 @@ def test_offsets_behind_the_state_are_restored(user, app):
     assert app.refusal_to_start() is None
 
 
+@pytest.mark.extended
 def test_state_ahead_of_the_offsets_is_rebuilt(user, app):
     app.record(Position("read", *app.input).key, 8)
     refusal = app.refusal_to_start()
@@ -164,6 +167,7 @@ def test_state_with_records_that_were_truncated_is_rebuilt_only_on_request(user,
     assert app.refusal_to_start() is None
 
 
+@pytest.mark.extended
 def test_state_is_not_deleted_if_its_input_is_gone(user, app):
     app.admin.delete_records({app.input: 2})
 
@@ -194,6 +198,7 @@ def test_application_that_reads_its_own_results_is_not_reprocessed(user, app):
     assert "reads its own results" in refusal
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("time_ms", "offset"), [(START_MS + 4, 3), (START_MS + 9, 6)])
 def test_application_without_state_goes_back_to_the_time_but_skips_nothing(
     user, plain, time_ms, offset
@@ -226,6 +231,7 @@ def test_changelog_of_an_application_with_a_longer_name_is_not_the_groups(user, 
     assert plain.admin.group_offsets(plain.group)[plain.input].offset == 0
 
 
+@pytest.mark.extended
 def test_repartition_topic_is_not_read_again_together_with_its_input(user, plain):
     copies = TopicPartition(f"repartition__{plain.group}--sales--item", 0)
     plain.create(copies.topic)

@@ -22,6 +22,7 @@ def wait_for(broker: BrokerProcess, sample: str) -> None:
     wait_until(lambda: re.search(f"^{sample}$", page(), re.MULTILINE), page, timeout_s=20)
 
 
+@pytest.mark.extended
 def test_lag_of_a_group_is_what_it_has_not_committed(shared_broker: BrokerProcess) -> None:
     with Producer(shared_broker.grpc_address) as producer:
         for number in range(3):

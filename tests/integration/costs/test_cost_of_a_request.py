@@ -101,6 +101,7 @@ def test_every_exemption_is_for_a_row():
     assert set(NAME_EVERYTHING) <= {name for uses in PARTS.values() for name in uses}
 
 
+@pytest.mark.extended
 async def test_cost_of_common_changes_does_not_grow_but_that_of_a_listing_does():
     listing = "METADATA of all topics"
     uses = {name: USES[name] for name in QUICK} | {listing: PARTS["kafka"][listing]}

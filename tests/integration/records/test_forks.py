@@ -38,6 +38,7 @@ def run(program: str, broker: BrokerProcess) -> list[str]:
     return done.stdout.split()
 
 
+@pytest.mark.extended
 def test_producer_sends_in_the_child_and_in_the_parent(shared_broker: BrokerProcess) -> None:
     offsets = run(
         """

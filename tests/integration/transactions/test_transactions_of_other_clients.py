@@ -37,6 +37,7 @@ def committed(bootstrap: str, group: str, topic: str) -> int | None:
     return offset
 
 
+@pytest.mark.extended
 def test_kafka_python_commits_records_and_offsets_together(shared_broker: BrokerProcess) -> None:
     bootstrap = shared_broker.kafka_address
     producer = kafka.KafkaProducer(bootstrap_servers=bootstrap, transactional_id="kafka-python")
@@ -58,6 +59,7 @@ def test_kafka_python_commits_records_and_offsets_together(shared_broker: Broker
     assert committed(bootstrap, "kafka-python", "kafka-python") == 2
 
 
+@pytest.mark.extended
 async def test_aiokafka_commits_records_and_offsets_together(shared_broker: BrokerProcess) -> None:
     bootstrap = shared_broker.kafka_address
     producer = aiokafka.AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id="aiokafka")

@@ -110,6 +110,7 @@ def check_loss(name, content, expected, records, warnings):
             assert any(int(first) <= offset <= int(last) for first, last in named), name
 
 
+@pytest.mark.extended
 @FAULTS
 def test_each_object_takes_only_its_own_records_which_are_named(lost, fault):
     assert {name.rpartition(".")[2] for name in lost.objects} > {"log", "page", "topics", "schemas"}
@@ -125,6 +126,7 @@ def test_each_object_takes_only_its_own_records_which_are_named(lost, fault):
         assert selection.metadata.image.topics["web"].configs == intact.topics["web"].configs
 
 
+@pytest.mark.extended
 @FAULTS
 def test_without_a_description_each_object_also_takes_only_its_own_records(lost, fault):
     objects = only(lost.objects, id_of_web(lost))
@@ -172,6 +174,7 @@ def test_chunks_and_one_copy_of_the_description_are_enough(lost):
     assert outcome(store_with(objects))[1:] == (lost.records, "")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_archive", [False, True])
 async def test_the_new_cluster_has_the_records_settings_and_schemas(lost, world, has_archive):
     store = store_with(lost.objects)
@@ -191,6 +194,7 @@ async def test_the_new_cluster_has_the_records_settings_and_schemas(lost, world,
     assert only(store.objects, prefix_of(lost)) == lost.objects
 
 
+@pytest.mark.extended
 async def test_new_batches_have_unused_producer_ids_and_a_later_leader_epoch(lost, world):
     new = await world.start(restore(await asyncio.to_thread(select, store_with(lost.objects))))
 
@@ -202,6 +206,7 @@ async def test_new_batches_have_unused_producer_ids_and_a_later_leader_epoch(los
     assert last.partition_leader_epoch > old[-1].partition_leader_epoch
 
 
+@pytest.mark.extended
 async def test_one_topic_is_restored_into_a_running_cluster(lost, source):
     selection = await asyncio.to_thread(select, store_with(lost.objects), topic="web")
 
@@ -299,6 +304,7 @@ def test_a_deleted_topic_cannot_be_named(lost, run_restore):
     assert "no such topic" in printed
 
 
+@pytest.mark.extended
 async def test_doctor_warns_until_a_deletion_is_described(world):
     store = SimulatedStore()
     cluster = await start_archiving(world, store)

@@ -20,6 +20,7 @@ from tests.tools.backup.test_format import SAMPLE
 COMMANDS = ["backup create", "backup list", "backup verify", "backup prune --keep 1"]
 
 
+@pytest.mark.extended
 def test_copied_directory_is_a_valid_bucket(bucket, user, tmp_path):
     for path in filter(Path.is_file, Path(SAMPLE.location).rglob("*")):
         bucket.objects[f"shop/{path.relative_to(SAMPLE.location)}"] = path.read_bytes()

@@ -138,6 +138,7 @@ def lose_responses(bucket):
     bucket.faults = StoreFaults(loses_response=1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", [Bucket.back_up, Bucket.prune])
 @pytest.mark.parametrize("failure", [crash, crash_during_a_write, lose_responses])
 def test_a_failure_at_any_call_leaves_only_whole_backups(command, failure):
@@ -152,6 +153,7 @@ def test_a_crash_at_any_call_of_the_first_backup_leaves_a_usable_bucket():
         bucket.assert_recovers()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("others", [1, 2])
 def test_a_writer_that_outlives_its_lease_harms_no_backup(others):
     def overtake(bucket):
@@ -170,12 +172,14 @@ def test_a_writer_that_outlives_its_lease_harms_no_backup(others):
     assert outcomes == {True, False}
 
 
+@pytest.mark.extended
 def test_pruning_at_any_call_of_a_backup_lets_it_complete():
     for bucket, manifest in at_every_call(Bucket.back_up, Bucket.prune):
         assert manifest.number == 3
         bucket.assert_recovers()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("prunes_too", [False, True])
 def test_backups_at_any_call_of_pruning_stay_whole(prunes_too):
     def back_up(bucket):

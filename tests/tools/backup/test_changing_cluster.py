@@ -190,6 +190,7 @@ class Churn:
             cluster.write(number, where=OFFSETS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(25))
 @in_virtual_time
 async def test_backups_under_churn_have_the_results_of_their_commits(seed):

@@ -43,6 +43,7 @@ async def offsets_of(cluster, group):
     return {name: each.offset for name, each in (await cluster.admin.group_offsets(group)).items()}
 
 
+@pytest.mark.extended
 async def test_later_records_follow_the_restored_ones_and_groups_keep_their_place(world, source):
     await source.write("web", b"a", b"b")
     await source.admin.alter_group_offsets("billing", {WEB_0: 1})
@@ -76,6 +77,7 @@ async def test_topic_that_nobody_has_recreated_is_restored_also_at_the_second_at
     assert await source.values("web") == [b"a"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", [partition_for_key, lambda key, count: zlib.crc32(key) % count])
 async def test_later_records_join_the_earlier_ones_of_their_key(world, source, place):
     keys = [random.Random(number).randbytes(5) for number in range(12)]
@@ -132,6 +134,7 @@ async def test_erasure_of_the_topic_reaches_the_interim_topic_that_a_restore_has
     assert [(each.name, each.count) for each in status.topics] == [("web", 1), (remaining, 1)]
 
 
+@pytest.mark.extended
 async def test_running_producer_loses_and_repeats_nothing(world, source):
     await recreate(world, source)
     producer, acknowledged, is_done = await source.producer(), [], asyncio.Event()
@@ -150,6 +153,7 @@ async def test_running_producer_loses_and_repeats_nothing(world, source):
     assert await source.values("web") == acknowledged
 
 
+@pytest.mark.extended
 async def test_open_transaction_is_awaited_and_may_continue(world, source):
     await recreate(world, source)
     producer = await source.producer(transactional_id="t")
@@ -171,6 +175,7 @@ async def test_open_transaction_is_awaited_and_may_continue(world, source):
     assert [each.value for each in await source.records("web")] == [b"a", b"b"]
 
 
+@pytest.mark.extended
 async def test_running_consumer_continues_at_the_restored_offset(world, source):
     await source.write("web", b"a", b"b")
     await source.admin.alter_group_offsets("billing", {WEB_0: 1})
@@ -207,6 +212,7 @@ class Interrupting:
         return change
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("changes", [(1,), (2,), (3,), (4,), (3, 2), (4, 1)])
 async def test_restore_can_be_repeated_after_each_step(world, source, changes):
     await source.write("web", b"a")
@@ -221,6 +227,7 @@ async def test_restore_can_be_repeated_after_each_step(world, source, changes):
     assert (await source.values("web"), await topics_of(source)) == ([b"a", b"b"], ["web"])
 
 
+@pytest.mark.extended
 async def test_repeated_restore_rejects_a_newer_backup_of_the_recreated_topic(world, source):
     await recreate(world, source, b"a")
     await world.back_up(source)
@@ -244,6 +251,7 @@ async def test_completed_restore_is_not_repeated(world):
         await restore(world, source)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("created", "reason"),
     [({"partitions": 2}, "has 2 partitions"), ({"retention_ms": "-1"}, "own setting retention.ms")],
@@ -257,6 +265,7 @@ async def test_deliberately_created_topic_is_not_replaced(world, source, created
     await source.write("web", b"still accepted")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("setting", [{"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
 async def test_setting_that_the_controller_adds_does_not_protect_a_topic(world, source, setting):
     await source.write("web", b"a")
@@ -295,6 +304,7 @@ async def test_backup_of_the_recreated_topic_names_the_earlier_one(world, source
         await restore_deleted(source.admin, world.select(topic="web"), advance=unreported)
 
 
+@pytest.mark.extended
 async def test_backup_does_not_keep_a_pause(world, source):
     (topic,) = await source.admin.describe_topics(["web"])
     pause = ConfigChange("restore.replaces", str(topic.topic_id))
@@ -304,6 +314,7 @@ async def test_backup_does_not_keep_a_pause(world, source):
     assert await own_configs((await world.restored()).admin, ConfigResource.topic("web")) == {}
 
 
+@pytest.mark.extended
 async def test_offsets_are_those_of_this_topic_and_within_its_records(world, source):
     await source.create("my-web")
     await source.write("web", b"a")

@@ -47,6 +47,7 @@ async def waited_for(cluster):
     return [path_in(each.name) for each in holders if each.kind is HolderKind.BACKUPS]
 
 
+@pytest.mark.extended
 async def test_erasure_waits_for_a_location_until_its_next_backup(world, source, backups):
     await erase_ann(source)
     assert await waited_for(source) == [str(backups)]
@@ -56,6 +57,7 @@ async def test_erasure_waits_for_a_location_until_its_next_backup(world, source,
     assert await waited_for(source) == []
 
 
+@pytest.mark.extended
 async def test_location_is_recorded_before_it_has_any_record(world, source):
     await fill(source)
     world.disk.pause()
@@ -98,6 +100,7 @@ async def test_moved_directory_is_named_until_the_status_is_given_its_new_path(
     assert await waited_for(source) == [str(moved)]
 
 
+@pytest.mark.extended
 async def test_new_location_at_the_same_path_does_not_confirm_for_the_earlier_one(
     world, source, backups, ottla
 ):
@@ -110,6 +113,7 @@ async def test_new_location_at_the_same_path_does_not_confirm_for_the_earlier_on
     assert (await waited_for(source), erasure_count(world.store)) == ([str(backups)], 1)
 
 
+@pytest.mark.extended
 async def test_duplicate_does_not_confirm_for_its_original_and_is_waited_for_from_then_on(
     source, backups
 ):
@@ -134,6 +138,7 @@ def test_directory_that_another_machine_mounts_is_the_same_location(tmp_path):
     assert second.name == first.name == f"a:{tmp_path}#{first.name[-4:]}"
 
 
+@pytest.mark.extended
 async def test_restored_cluster_gives_its_erasures_to_its_source_s_location_only_on_request(
     world, backups, ottla
 ):
@@ -150,6 +155,7 @@ async def test_restored_cluster_gives_its_erasures_to_its_source_s_location_only
     assert await records(await world.restored()) == KEPT[1:]
 
 
+@pytest.mark.extended
 async def test_restored_cluster_knows_that_its_location_has_the_restored_erasures(
     world, source, backups, ottla
 ):
@@ -188,6 +194,7 @@ async def test_continuous_backups_store_an_erasure_without_a_backup(world, sourc
     assert (erasure_count(world.store), world.store.numbers(), warnings) == (2, [1], [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_reachable", [True, False])
 async def test_report_of_continuous_backups_tells_when_the_records_expire(
     world, source, backups, is_reachable
@@ -206,6 +213,7 @@ async def test_report_of_continuous_backups_tells_when_the_records_expire(
     assert (held.numbers, held.expires_ms) == ((1,) * is_reachable, newest_ms + 500)
 
 
+@pytest.mark.extended
 async def test_unreachable_location_has_no_records_once_the_earlier_backups_are_pruned(
     source, backups
 ):

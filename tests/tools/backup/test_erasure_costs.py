@@ -83,6 +83,7 @@ async def test_backup_filters_what_a_leader_may_still_have(doubt):
     assert stored_records(cluster, await cluster.back_up()) == 49
 
 
+@pytest.mark.extended
 @in_virtual_time
 async def test_further_records_cost_a_restore_the_same_after_many_erasures_as_after_few():
     async def work(batches, erasures):

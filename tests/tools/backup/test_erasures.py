@@ -52,6 +52,7 @@ async def erased(world, source):
     return source
 
 
+@pytest.mark.extended
 async def test_restored_cluster_lacks_records_that_were_erased_before_a_later_backup(world, erased):
     await world.back_up(erased)
 
@@ -61,12 +62,14 @@ async def test_restored_cluster_lacks_records_that_were_erased_before_a_later_ba
     assert [each.erasure_id for each in await restored.admin.describe_erasures()] == ["ann"]
 
 
+@pytest.mark.extended
 async def test_restore_applies_an_erasure_that_no_backup_has_followed(world, erased):
     await tell_location(world, erased)
 
     assert await records(await world.restored()) == KEPT
 
 
+@pytest.mark.extended
 async def test_restored_topic_lacks_the_erased_records(world, erased):
     await tell_location(world, erased)
 
@@ -75,6 +78,7 @@ async def test_restored_topic_lacks_the_erased_records(world, erased):
     assert await records(erased, "copy") == KEPT
 
 
+@pytest.mark.extended
 async def test_earlier_backup_is_not_rewritten(world, erased):
     before = [world.disk.read(path) for path in world.chunk_paths(1, "web")]
 
@@ -83,6 +87,7 @@ async def test_earlier_backup_is_not_rewritten(world, erased):
     assert [world.disk.read(path) for path in world.chunk_paths(1, "web")] == before
 
 
+@pytest.mark.extended
 async def test_erased_records_leave_the_location_with_the_earlier_backups(world, erased):
     await world.back_up(erased)
     location, statuses = Location.found_in(world.store), await erased.admin.describe_erasures()
@@ -107,6 +112,7 @@ async def test_chunk_is_not_reused_if_an_erasure_has_left_tombstones_in_it(world
     assert [each in stored for each in (b"of ann", b"of bob", b"of cy")] == [False, False, True]
 
 
+@pytest.mark.extended
 async def test_chunks_without_erased_records_are_still_reused(world, source):
     await fill(source)
     await world.back_up(source)
@@ -117,6 +123,7 @@ async def test_chunks_without_erased_records_are_still_reused(world, source):
     assert world.chunk_paths(2, "web") == world.chunk_paths(1, "web")
 
 
+@pytest.mark.extended
 async def test_new_records_at_the_offsets_of_an_erasure_are_not_erased(world, source):
     await world.back_up(source)
     topic = (await current_image(source.admin)).topics["web"]
@@ -129,6 +136,7 @@ async def test_new_records_at_the_offsets_of_an_erasure_are_not_erased(world, so
     assert batch.header.partition_leader_epoch > 7
 
 
+@pytest.mark.extended
 async def test_key_is_erased_from_the_backup_of_a_topic_that_was_since_restored(world, source):
     await fill(source)
     await world.back_up(source)
@@ -147,6 +155,7 @@ async def restore_after_deletion(world, source, name="web"):
     await world.restore_topic(source, "web", name)
 
 
+@pytest.mark.extended
 async def test_offsets_that_are_erased_from_a_restored_topic_leave_just_those_of_its_backup(
     world, source
 ):
@@ -161,6 +170,7 @@ async def test_offsets_that_are_erased_from_a_restored_topic_leave_just_those_of
     assert [offset for offset, _ in await records(source, "again")] == [1, 2, 3]
 
 
+@pytest.mark.extended
 async def test_key_that_is_erased_from_the_renamed_successor_of_a_topic_does_not_return(
     world, source
 ):
@@ -173,6 +183,7 @@ async def test_key_that_is_erased_from_the_renamed_successor_of_a_topic_does_not
     assert await records(source, "again") == KEPT
 
 
+@pytest.mark.extended
 async def test_erasure_in_a_copy_takes_nothing_from_a_restore_of_the_original(world, source):
     await fill(source)
     await world.back_up(source)
@@ -217,6 +228,7 @@ async def test_restore_in_doubt_writes_nothing_until_its_user_decides(source, tm
     assert [len(await records(source, name)) for name in ("without", "with")] == [0, 4]
 
 
+@pytest.mark.extended
 async def test_erasure_that_is_not_in_doubt_cannot_be_skipped(world, erased):
     await tell_location(world, erased)
     selection = world.select()
@@ -271,6 +283,7 @@ async def test_restore_fails_if_the_only_copy_of_an_erasure_is_damaged(world, er
     assert await records(await world.restored(number=1)) == KEPT
 
 
+@pytest.mark.extended
 async def test_command_restores_a_topic_without_what_the_cluster_has_erased(source, tmp_path):
     async def ottla(*words):
         assert await asyncio.to_thread(run, [*words, "--bootstrap", source.address]) == 0

@@ -23,6 +23,7 @@ def test_sample_is_intact():
     assert verify(SAMPLE, SAMPLE.numbers(), unreported) == {1: [], 2: []}
 
 
+@pytest.mark.extended
 async def test_cluster_is_restored_from_the_sample(world):
     world.store = SAMPLE
 

@@ -116,6 +116,7 @@ async def test_backup_of_an_earlier_release_that_repeats_part_of_a_batch_is_rest
     assert await restored_offsets(cluster) == list(range(6))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(40, quick=16))
 @in_virtual_time
 async def test_every_backup_restores_all_but_its_gaps_whatever_was_unreadable_before(seed):

@@ -11,6 +11,7 @@ from ottla.v1.share_groups_pb2 import JOB_ACTION_PURGE
 PROTECTED = {"deletion.protection": "true"}
 
 
+@pytest.mark.extended
 async def test_restored_topic_and_cluster_are_protected(world, source):
     await source.create("kept", deletion_protection="true")
     await source.write("kept", b"a")
@@ -23,6 +24,7 @@ async def test_restored_topic_and_cluster_are_protected(world, source):
             await cluster.admin.delete_topics([name])
 
 
+@pytest.mark.extended
 async def test_protected_queue_keeps_its_jobs(source):
     admin = source.admin
     await admin.create_queue("jobs", partitions=1, configs=PROTECTED)

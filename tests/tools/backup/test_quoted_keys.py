@@ -28,6 +28,7 @@ async def test_topic_of_an_old_backup_takes_only_the_quoted_form(world, source):
     assert await send(source, "copy", key_serializer=msgspec.json.encode) == f'"{ID}"'.encode()
 
 
+@pytest.mark.extended
 async def test_restored_topics_keep_their_forms(world, source):
     await source.create("plain")
     await source.create("marked", quoted_keys="true", key_index="true")

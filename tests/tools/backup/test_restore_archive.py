@@ -70,6 +70,7 @@ async def test_consumers_get_the_same_records_as_after_a_restore_onto_the_disks(
     await restored.write("web", b"new")
 
 
+@pytest.mark.extended
 async def test_servers_that_restore_their_own_brokers_agree_on_the_archive(world, source):
     await write_history(world, source)
     store, layout = SimulatedStore(), THREE_BROKERS
@@ -85,6 +86,7 @@ async def test_servers_that_restore_their_own_brokers_agree_on_the_archive(world
     assert first.read(snapshots / name) == second.read(snapshots / name)
 
 
+@pytest.mark.extended
 async def test_the_archive_of_a_restored_cluster_that_has_run_is_not_used_again(world, source):
     await write_history(world, source)
     store = SimulatedStore()
@@ -107,6 +109,7 @@ async def test_equal_restores_of_whole_clusters_get_their_own_directories(world,
     assert len(store.children()) == 2
 
 
+@pytest.mark.extended
 async def test_a_broker_is_restored_again_only_after_its_mark_is_deleted(world, source):
     await write_history(world, source)
     store = SimulatedStore()
@@ -119,6 +122,7 @@ async def test_a_broker_is_restored_again_only_after_its_mark_is_deleted(world, 
     restore(world, store, layout=THREE_BROKERS)
 
 
+@pytest.mark.extended
 async def test_a_restore_fails_if_an_equal_one_completes_meanwhile(world, source):
     await write_history(world, source)
     store = SimulatedStore()

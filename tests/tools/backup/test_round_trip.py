@@ -56,6 +56,7 @@ async def configs_of(cluster, resource):
     return {entry.key: entry.value for entry in entries}
 
 
+@pytest.mark.extended
 async def test_restored_cluster_has_the_same_batches_and_aborts_open_transactions(world, source):
     await source.write("web", b"a", b"b", key=b"k", headers=[("h", b"1")])
     await write_transactions(source)
@@ -72,6 +73,7 @@ async def test_restored_cluster_has_the_same_batches_and_aborts_open_transaction
     assert await restored.values("web") == [b"a", b"b", b"committed", b"after"]
 
 
+@pytest.mark.extended
 async def test_restored_topic_has_the_committed_records_at_their_offsets(world, source):
     await source.write("web", b"deleted", b"kept")
     await source.admin.delete_records({WEB: 1})

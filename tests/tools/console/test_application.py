@@ -103,6 +103,7 @@ async def test_configured_host_names_reach_the_guard():
     assert await statuses(application, ["GET /"], host="proxy.example") == {PASSED}
 
 
+@pytest.mark.extended
 async def test_console_that_holds_the_brokers_certificate_requires_a_login_on_every_route():
     application = configured({**CLIENT_CERTIFICATES, "authorizer.enable": "true"})
 
@@ -168,6 +169,7 @@ async def test_links_and_redirects_have_the_prefix_of_the_proxy(given, prefix):
     assert redirect.headers["location"] == f"{prefix}/topics?a=b"
 
 
+@pytest.mark.extended
 async def test_header_has_the_configured_name_of_the_cluster():
     page = await visit(configured({"http.console.cluster.name": "eu <1>"}), "GET", "/")
 

@@ -25,6 +25,7 @@ async def produce_form(site, topic):
     return hidden_fields((await site.get(f"/topics/{topic}/records")).text)
 
 
+@pytest.mark.extended
 async def test_form_that_is_sent_three_times_produces_one_record(site):
     topic = await site.topic()
     path, form = f"/topics/{topic}/records", await produce_form(site, topic)
@@ -100,6 +101,7 @@ async def recreate(site, topic, records=1):
         await site.store(topic, b"new")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("change", ["empty", "delete", "enlarge"])
 async def test_question_is_asked_again_for_a_new_topic_of_the_same_name(site, change):
     topic = await site.topic()
@@ -135,6 +137,7 @@ async def test_records_that_arrive_after_the_preview_are_kept(site):
     assert await records_in(site, topic) == 1
 
 
+@pytest.mark.extended
 async def test_setting_is_not_changed_on_a_new_topic_of_the_same_name(site):
     topic = await site.topic()
     form = hidden_fields((await site.get(f"/topics/{topic}")).text, "max.message.bytes")
@@ -156,6 +159,7 @@ async def test_produce_does_not_create_a_topic_that_was_deleted(site):
     assert topic not in await site.admin.list_topics()
 
 
+@pytest.mark.extended
 async def test_broker_deletes_nothing_of_a_topic_with_another_id(site):
     topic = await site.topic()
     ids = {topic: (await site.admin.describe_topics([topic]))[0].topic_id}

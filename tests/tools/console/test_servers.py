@@ -77,16 +77,19 @@ async def test_page_lists_every_broker_under_its_server():
     ]
 
 
+@pytest.mark.extended
 async def test_page_has_no_headings_if_each_broker_has_its_own_server():
     assert [row[:8] for row in await rows_of(without("s2", (1, 1, 1)))] == [
         f"broker {number}" for number in range(3)
     ]
 
 
+@pytest.mark.extended
 async def test_page_lists_a_voter_that_has_never_registered():
     assert "broker 2 not registered voter" in await rows_of(cluster_of((1, 1)))
 
 
+@pytest.mark.extended
 async def test_console_is_not_among_the_costliest_clients():
     load = BrokerLoad(clients=(replace(SHOP, client_id=CONSOLE_CLIENT_ID), SHOP))
 
@@ -95,6 +98,7 @@ async def test_console_is_not_among_the_costliest_clients():
     assert [row.split()[0] for row in rows if "ann" in row] == ["shop"]
 
 
+@pytest.mark.extended
 async def test_client_is_listed_once_with_the_broker_where_it_costs_most():
     loads = {at: BrokerLoad(clients=(replace(SHOP, share=at / 10),)) for at in (1, 3, 2)}
 

@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ottla.cli.doctor.run import report
 from ottla.client.admin.groups import GroupListing
 from ottla.client.admin.pages import PAGE_ITEMS, PAGING_MAX_S, in_pages
@@ -83,6 +85,7 @@ def rebalancing(name):
     return found._replace(group=replace(found.group, group_id=name))
 
 
+@pytest.mark.extended
 def test_each_of_thousands_of_groups_is_seen_to_be_stuck():
     watch, groups = GroupWatch(), [*map(rebalancing, NAMES)]
     for each in groups:

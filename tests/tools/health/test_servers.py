@@ -104,6 +104,7 @@ def test_expiring_certificates_are_one_finding_per_server():
     assert len(examine(replace(facts, cluster=replace(facts.cluster, brokers=brokers)))) == 3
 
 
+@pytest.mark.extended
 def test_console_is_not_among_the_costliest_clients():
     load = replace(FULL, clients=(replace(SHOP, client_id=CONSOLE_CLIENT_ID), SHOP))
 

@@ -11,6 +11,8 @@ from ottla.tools.backup.leaders import Leaders
 from simulation.machines.disk import SimulatedDisk
 from tests.tools.backup.world import store_on, unreported
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 async def test_backup_needs_one_round_although_transactions_are_copied_during_its_cut(move, policy):

@@ -32,6 +32,7 @@ async def test_two_mirrors_copy_each_record_once(move):
     assert await move.records("web") == log.committed()
 
 
+@pytest.mark.extended
 async def test_new_topics_and_partitions_are_followed(move):
     move.old.create("web").write(b"a")
     move.old.create("unselected")
@@ -46,6 +47,7 @@ async def test_new_topics_and_partitions_are_followed(move):
     assert await move.records("web", 1) == [(0, b"b")]
 
 
+@pytest.mark.extended
 async def test_changed_setting_is_copied(move):
     move.old.create("web", retention_ms="-1").write(b"a")
     await move.copy("web")
@@ -111,6 +113,7 @@ async def test_partition_is_stopped_durably_and_the_others_continue(move, mishap
     assert await move.records("web") == [(0, b"a"), (1, b"b")]
 
 
+@pytest.mark.extended
 async def test_existing_topic_is_never_written(move):
     await move.new.create("web")
     move.old.create("web").write(b"a")
@@ -121,6 +124,7 @@ async def test_existing_topic_is_never_written(move):
     assert await move.records("web") == []
 
 
+@pytest.mark.extended
 async def test_copy_of_another_cluster_is_never_written(move):
     move.old.create("web").write(b"a")
     await move.copy("web")
@@ -133,6 +137,7 @@ async def test_copy_of_another_cluster_is_never_written(move):
     assert await move.records("web") == [(0, b"a")]
 
 
+@pytest.mark.extended
 async def test_fetching_pauses_while_the_copy_accepts_nothing(move):
     log, is_open, send = move.old.create("web"), asyncio.Event(), move.target.send
     for _ in range(30):
@@ -167,6 +172,7 @@ async def test_missed_tombstones_are_stated_before_the_copy_goes_on(move, lasts_
     assert (await move.status("web")).copy.origin.may_lack_tombstones == is_stated
 
 
+@pytest.mark.extended
 async def test_copy_waits_while_its_warning_about_tombstones_cannot_be_stored(move):
     log = move.old.create("web", cleanup_policy="compact", delete_retention_ms="0")
     log.write(b"a", key=b"k")
@@ -200,6 +206,7 @@ async def copy_offsets(move):
     await copier.copy(await move.copies())
 
 
+@pytest.mark.extended
 async def test_offset_is_copied_up_to_the_end_of_the_copy(move):
     (log := move.old.create("web")).write(b"a")
     await move.copy("web")
@@ -249,6 +256,7 @@ async def test_running_mirror_abandons_offsets_that_a_promotion_may_have_overtak
 # --- Promotion ---
 
 
+@pytest.mark.extended
 async def test_promotion_copies_the_rest_and_producers_continue_at_the_next_offset(move):
     log = move.old.create("web", deletion_protection="true")
     log.write(b"a", b"b")
@@ -306,6 +314,7 @@ async def test_promotion_names_every_blocker_and_promotes_nothing(move):
     assert len(await move.copies()) == 3
 
 
+@pytest.mark.extended
 async def test_partition_that_was_not_seen_to_stand_still_blocks_the_promotion(move):
     move.old.create("web")
     await move.copy("web")
@@ -319,6 +328,7 @@ async def test_partition_that_was_not_seen_to_stand_still_blocks_the_promotion(m
     assert "cannot be compared" in groups
 
 
+@pytest.mark.extended
 async def test_lost_source_is_promoted_only_by_force(move):
     move.old.create("web").write(b"a")
     await move.copy("web")
@@ -331,6 +341,7 @@ async def test_lost_source_is_promoted_only_by_force(move):
     assert not await move.copies()
 
 
+@pytest.mark.extended
 async def test_records_that_arrive_during_the_last_step_are_reported(move):
     log = move.old.create("web")
     await move.copy("web")

@@ -27,6 +27,7 @@ async def overtaken(move, policy="delete", start=4):
     return log
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 @pytest.mark.parametrize("start", [3, 4, 7], ids=["between batches", "within a batch", "emptied"])
 async def test_promoted_copy_has_the_records_that_the_source_has(move, policy, start):
@@ -51,6 +52,7 @@ async def test_only_a_group_that_needed_the_deleted_records_has_missed_them(move
     assert (await lag_of_group(move.new.admin, "streams")).missed == {}
 
 
+@pytest.mark.extended
 async def test_running_mirror_continues_after_a_deletion(move):
     (log := move.old.create("web")).write(b"a")
     async with move.mirror():
@@ -63,6 +65,7 @@ async def test_running_mirror_continues_after_a_deletion(move):
     assert await move.records("web") == [(2, b"c")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_interrupted", [False, True])
 async def test_start_moves_before_a_later_record_is_appended(move, is_interrupted):
     await overtaken(move, start=3)
@@ -83,6 +86,7 @@ async def test_start_moves_before_a_later_record_is_appended(move, is_interrupte
     assert (starts, failures) == ([3], [])
 
 
+@pytest.mark.extended
 async def test_copy_that_an_earlier_release_stopped_for_a_deletion_continues(move):
     log = await overtaken(move, start=3)
     copy = (await move.copies())["web"]
@@ -98,6 +102,7 @@ async def test_copy_that_an_earlier_release_stopped_for_a_deletion_continues(mov
     assert await move.records("web") == log.committed()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "first", [2**30 + 1, 2**31, 2**32 + 5, pytest.param(2**40, marks=pytest.mark.slow)]
 )

@@ -1,10 +1,13 @@
 """A mirror continues after an erasure from its copy, and does not copy those records again."""
 
+import pytest
+
 from ottla.cli.erase.status import locations_of, reports_of
 from ottla.tools.backup.erasures import current_image, put_erasures
 from ottla.tools.mirror.target import Target
 
 
+@pytest.mark.extended
 async def test_mirror_continues_after_an_erasure_from_its_copy(move):
     log = move.old.create("web")
     log.write(b"old", key=b"ann")

@@ -58,6 +58,7 @@ def test_tombstones_may_be_missing_once_compaction_passes_a_partition_that_lags_
         assert 0 <= min(complete_ms) - topic.copy.origin.complete_ms <= COMPLETE_SAVE_MIN_MS
 
 
+@pytest.mark.extended
 async def test_copy_that_has_caught_up_is_complete_and_follows_the_start(move):
     logs = [move.old.create("web"), move.old.create("table", cleanup_policy="compact")]
     for log in logs:
@@ -90,6 +91,7 @@ async def test_copy_waits_while_its_source_is_missing(move, is_deleted):
         assert not mirror.follower.copier.cursors
 
 
+@pytest.mark.extended
 async def test_group_whose_offsets_cannot_be_read_fails_the_pass_after_the_others(move):
     class Denying(FakeSource):
         async def offsets(self, group, *, is_stable):
@@ -108,6 +110,7 @@ async def test_group_whose_offsets_cannot_be_read_fails_the_pass_after_the_other
     assert await move.committed("billing") == {"web": 1}
 
 
+@pytest.mark.extended
 async def test_reported_lag_includes_what_an_open_transaction_holds_back(move):
     (log := move.old.create("web")).write(b"a")
     log.write(b"undecided", producer=1)

@@ -49,6 +49,7 @@ async def old(move):
         yield old
 
 
+@pytest.mark.extended
 async def test_source_describes_the_cluster(move, old):
     source = move.old
     cluster = await source.describe()
@@ -98,6 +99,7 @@ async def test_status_of_a_topic_that_only_has_the_sources_name_fails(move, old,
     assert json.loads(capfd.readouterr().out)["topics_without_copy"] == ["web"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("leaders", [[(0, 1), (0, 3)], [(1, 0), (0, 1)], [(-1, 1), (-1, 1)]])
 async def test_groups_are_not_listed_while_their_coordinator_changes(old, leaders):
     seen = iter(leaders)
@@ -112,6 +114,7 @@ async def test_groups_are_not_listed_while_their_coordinator_changes(old, leader
             await source.groups()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("change", [{"leader_epoch": 7}, {"leader": -1}])
 async def test_requests_for_another_leader_fail(move, old, change):
     place = (await move.old.describe()).topics["web"].places[0]._replace(**change)

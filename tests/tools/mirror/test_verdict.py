@@ -70,6 +70,7 @@ async def mirror_again(move, topics=(), groups=()):
 # --- Topics ---
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("written", [0, 1, 3])
 async def test_topic_of_the_same_name_blocks_until_it_is_deleted(move, web, written):
     move.old.create("other").write(b"a", b"b")
@@ -84,6 +85,7 @@ async def test_topic_of_the_same_name_blocks_until_it_is_deleted(move, web, writ
     assert await move.records("other") == [(0, b"a"), (1, b"b")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("automatic", [{}, {"min_insync_replicas": "2"}, {"quoted_keys": "true"}])
 async def test_topic_of_the_same_name_blocks_even_if_both_are_empty(move, web, automatic):
     move.old.create("other", cleanup_policy="compact")
@@ -106,6 +108,7 @@ async def test_promotion_without_copies_is_blocked_by_an_unavailable_source(move
     assert "the source is down" in await blocker(move)
 
 
+@pytest.mark.extended
 async def test_copy_that_is_created_during_a_promotion_of_all_blocks_it(move, web):
     copies = list((await move.copies()).values())
     move.old.create("other").write(b"a")
@@ -124,6 +127,7 @@ async def test_copy_of_another_source_is_reported_before_a_mirror_starts(move, w
     assert any("web is not copied, because it is a copy of another" in w for w in found.warnings)
 
 
+@pytest.mark.extended
 async def test_copy_of_another_source_does_not_count_as_migrated(move, web):
     move.old.cluster_id = "another"
 
@@ -140,6 +144,7 @@ async def test_promotion_of_selected_topics_can_be_repeated(move, web):
     assert (await move.promote(others=None)).blockers == []
 
 
+@pytest.mark.extended
 async def test_topic_of_the_same_name_is_only_named_once_it_is_not_selected(move, web):
     for name in ("other", "unwanted", "_schemas"):
         move.old.create(name).write(b"a")
@@ -152,6 +157,7 @@ async def test_topic_of_the_same_name_is_only_named_once_it_is_not_selected(move
     assert await is_promoted(move)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("start", [0, 1, 2], ids=["whole", "trimmed", "expired"])
 async def test_topic_that_was_promoted_earlier_does_not_block(move, start):
     (log := move.old.create("other")).write(b"a", b"b")
@@ -192,6 +198,7 @@ def test_group_has_moved_only_if_it_began_or_is_at_the_sources_offset(here, move
     assert group.state is state
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tried_to", [2, 5])
 async def test_group_that_tried_the_copy_and_went_back_gets_the_sources_offset(move, web, tried_to):
     for offset in (2, tried_to):
@@ -217,6 +224,7 @@ async def test_group_that_read_in_both_clusters_can_keep_its_offset_here(move, w
     assert await move.committed("billing") == {"web": 5}
 
 
+@pytest.mark.extended
 async def test_own_offsets_of_a_moved_group_are_kept_and_named(move, web):
     for offset in (2, 4):
         await move.new.admin.alter_group_offsets("billing", {WEB: offset})
@@ -227,6 +235,7 @@ async def test_own_offsets_of_a_moved_group_are_kept_and_named(move, web):
     assert await move.committed("billing") == {"web": 4}
 
 
+@pytest.mark.extended
 async def test_group_with_members_in_both_clusters_blocks_until_those_at_the_source_stop(move, web):
     move.old.active.add("billing")
     async with Consumer("web", bootstrap_servers=move.new.address, group_id="billing"):
@@ -238,6 +247,7 @@ async def test_group_with_members_in_both_clusters_blocks_until_those_at_the_sou
         assert await is_promoted(move)
 
 
+@pytest.mark.extended
 async def test_members_block_only_the_topics_that_they_read(move, web):
     move.old.active |= {"billing", "uncommitted"}
     move.old.subscriptions = {"billing": {"other"}, "uncommitted": {"web"}}
@@ -245,6 +255,7 @@ async def test_members_block_only_the_topics_that_they_read(move, web):
     assert await blocker(move) == "group uncommitted has members at the source; stop them"
 
 
+@pytest.mark.extended
 async def test_omitted_group_blocks_until_the_mirror_selects_it(move, web):
     await mirror_again(move, groups=("bill.*",))
     move.old.commit("audit", "web", 2)
@@ -256,6 +267,7 @@ async def test_omitted_group_blocks_until_the_mirror_selects_it(move, web):
     assert await move.committed("audit") == {"web": 2}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "error", [MirrorError("broken"), PartialOffsetsError("broken", {"web"}, {})]
 )
@@ -275,6 +287,7 @@ async def test_broken_group_whose_topics_are_unknown_blocks(move, web):
     assert "group audit" in await blocker(move)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("unfinished", [2, None])
 async def test_queue_with_unfinished_jobs_at_the_source_blocks(move, web, unfinished):
     move.old.shares = {"emails": {TopicPartition("web", 0): ShareProgress(3, unfinished)}}
@@ -297,12 +310,14 @@ async def test_queue_that_the_source_does_not_describe_blocks(move, web):
     assert "queue emails cannot be compared" in await blocker(move)
 
 
+@pytest.mark.extended
 async def test_queue_of_another_topic_does_not_block(move, web):
     move.old.shares = {"unrelated": {TopicPartition("other", 0): ShareProgress(3, 2)}}
 
     assert (await verdict(move)).blockers() == []
 
 
+@pytest.mark.extended
 async def test_copy_that_may_lack_tombstones_blocks(move, web):
     copy = (await move.target.topics("web".__eq__))["web"]
     origin = replace(copy.origin, may_lack_tombstones=True)
@@ -314,6 +329,7 @@ async def test_copy_that_may_lack_tombstones_blocks(move, web):
 # --- Before the move ---
 
 
+@pytest.mark.extended
 async def test_copy_gets_records_that_its_timestamp_limit_would_reject(move):
     move.old.create("web", message_timestamp_difference_max_ms="1").write(b"old")
 
@@ -322,6 +338,7 @@ async def test_copy_gets_records_that_its_timestamp_limit_would_reject(move):
     assert await move.records("web") == [(0, b"old")]
 
 
+@pytest.mark.extended
 async def test_promoted_topic_accepts_the_timestamps_that_its_source_did(move, web):
     await move.promote()
 

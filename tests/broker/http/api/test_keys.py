@@ -154,6 +154,7 @@ async def test_unknown_outcome_has_its_own_code_and_invites_no_retry():
     assert b'"OUTCOME_UNKNOWN","message":"late","retriable":false' in body_of(error)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("method", "body"), [("PUT", b"2"), ("DELETE", None)])
 async def test_write_that_is_interrupted_before_its_commit_has_an_unknown_outcome(
     key, method, body

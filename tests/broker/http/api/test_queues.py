@@ -58,6 +58,7 @@ async def test_subscription_is_refused_if_no_dead_letter_topic_can_be_created(ap
     assert (response.status, b"no dead-letter topic" in response.body) == (400, True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("query", "is_kept"), [("ack_timeout_ms=600000", True), ("", False)])
 async def test_job_stays_with_an_idle_worker_only_for_its_ack_timeout(api, query, is_kept):
     topic = await api.topic("job")

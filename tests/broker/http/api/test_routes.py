@@ -11,6 +11,7 @@ from tests.broker.http.port.clients import connected
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
+@pytest.mark.extended
 async def test_first_write_creates_the_topic_and_is_stored_byte_for_byte(api):
     body, query = b'{"id":  18446744073709551617}\n', "key=%FF&header=a:1&header=a&timestamp_ms=7"
 
@@ -80,6 +81,7 @@ async def test_poll_starts_where_it_is_told(api, start, expected):
     assert values(await api.ok("GET", f"{await api.topic(1, 2)}/records?{start}")) == expected
 
 
+@pytest.mark.extended
 async def test_reading_a_missing_topic_does_not_create_it(api):
     for route in ("records", "events"):
         assert (await api.request("GET", f"/v1/topics/missing/{route}")).status == 404

@@ -52,6 +52,7 @@ def encoded(data):
     return base64.b64encode(data).decode()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "schema",
     [AVRO, *(pytest.param(one, marks=pytest.mark.slow) for one in (PROTOBUF, JSON))],
@@ -140,6 +141,7 @@ async def test_time_is_rounded_to_the_precision_of_its_field(api):
     assert datetime.fromisoformat(record["value_decoded"]["at"]).microsecond == 123_000
 
 
+@pytest.mark.extended
 async def test_record_that_does_not_match_is_named_and_nothing_is_stored(api):
     path, _ = await topic_with(api)
     batch = {"records": [{"value": ORDER}, {"value": {"id": "x"}}]}
@@ -213,6 +215,7 @@ async def test_record_that_cannot_be_decoded_keeps_its_bytes_and_stops_no_other(
     assert (anew["value_schema_id"], anew["headers"]) == (schema_id, [])
 
 
+@pytest.mark.extended
 async def test_small_request_cannot_grow_without_bound_through_defaults(api):
     large = AVRO.text.replace('"default": ""', f'"default": "{"x" * 400_000}"')
     path, _ = await topic_with(api, Schema(SchemaType.AVRO, large))

@@ -38,6 +38,7 @@ async def pid_and_unfinished(process):
     return tuple(map(int, (await request(process))[1]["body"].split()))
 
 
+@pytest.mark.extended
 async def test_large_response_arrives_whole_in_bounded_parts(process):
     body = random.Random(1).randbytes(3 * PART_BYTES_MAX)
 
@@ -72,6 +73,7 @@ async def test_process_that_exits_is_replaced(process):
     assert (await request(process))[0]["status"] == 200
 
 
+@pytest.mark.extended
 async def test_idle_process_is_stopped():
     pid, _ = await pid_and_unfinished(ApplicationProcess(COMMAND, b"", idle_s=0.02))
 

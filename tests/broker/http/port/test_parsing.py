@@ -131,6 +131,7 @@ def status_of(sent):
     return raised.value.http_status
 
 
+@pytest.mark.extended
 def test_well_formed_requests_are_read_as_h11_reads_them():
     for seed in SEEDS:
         parts = generated_parts(seed, is_odd=False)

@@ -162,6 +162,7 @@ class History:
         return split_batches(batch(sequence=0, transactional=True, **producer))[0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(120, quick=len(VERSIONS)))
 async def test_responses_equal_those_of_the_plain_path(kafka_server, seed):
     history = History(await enforce(kafka_server, rule()), seed)
@@ -174,6 +175,7 @@ async def test_responses_equal_those_of_the_plain_path(kafka_server, seed):
     assert (history.server.sessions.weight, history.world.waiters.reads.armed) == (0, {})
 
 
+@pytest.mark.extended
 async def test_a_history_reaches_aborted_records_and_every_kind_of_error(kafka_server):
     history = History(await enforce(kafka_server, rule()), seed=7)
 

@@ -75,12 +75,14 @@ async def test_new_rule_applies_to_the_next_request(producer):
     assert (await producer.result()).error_code == TopicAuthorizationError.code
 
 
+@pytest.mark.extended
 async def test_new_quota_applies_to_the_next_request(producer):
     await producer.admin.alter_quotas(QuotaEntity(client_id="first"), {"producer_byte_rate": 1_000})
 
     assert (await producer.produce(value=bytes(5_000))).throttle_time_ms > 0
 
 
+@pytest.mark.extended
 async def test_quota_follows_the_client_id_of_each_request(producer):
     await producer.admin.alter_quotas(QuotaEntity(client_id="other"), {"producer_byte_rate": 1_000})
 
@@ -96,6 +98,7 @@ async def test_id_of_a_deleted_topic_does_not_reach_a_new_topic_of_the_same_name
     assert (await producer.result(version=12)).base_offset == 0
 
 
+@pytest.mark.extended
 async def test_version_and_client_id_may_change_with_every_request(producer):
     headers = [(13, None), (3, None), (9, "c" * 2_000), (9, "c" * 2_000), (9, "c"), (13, "c")]
 

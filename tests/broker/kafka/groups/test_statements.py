@@ -207,6 +207,7 @@ async def test_a_member_that_polls_too_late_costs_one_rebalance(
     assert await late.heartbeat() == UNKNOWN_MEMBER
 
 
+@pytest.mark.extended
 async def test_a_member_may_commit_until_it_has_joined_again(
     kafka_server: CoordinatorServer,
 ) -> None:

@@ -511,6 +511,7 @@ async def test_client_that_goes_has_its_request_cancelled(make: MakeServer) -> N
 # --- What piles up ---
 
 
+@pytest.mark.extended
 async def test_nothing_more_is_received_while_requests_wait(make: MakeServer) -> None:
     slow = Slow()
     kafka_server = await make(heartbeat=slow.heartbeat)
@@ -547,6 +548,7 @@ async def test_nothing_is_read_ahead_while_all_requests_exceed_their_memory(make
     await until(lambda: slow.requested == [0, 1])
 
 
+@pytest.mark.extended
 async def test_nothing_more_is_begun_while_the_client_does_not_take_its_answers(
     make: MakeServer,
 ) -> None:

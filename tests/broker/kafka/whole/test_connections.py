@@ -88,6 +88,7 @@ async def test_what_sarama_sends_is_served(broker: WholeBroker, kafka: str) -> N
     assert [pair for pair in sent if pair[1] not in said.get(pair[0], ())] == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("listen", "to", "host"),
     [

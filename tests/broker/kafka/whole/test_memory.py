@@ -46,6 +46,7 @@ async def small() -> AsyncIterator[SmallBroker]:
     await broker.close()
 
 
+@pytest.mark.extended
 async def test_responses_of_both_protocols_shrink_to_the_memory(small: SmallBroker) -> None:
     await small.start(ORDINARY * 50)
 
@@ -54,6 +55,7 @@ async def test_responses_of_both_protocols_shrink_to_the_memory(small: SmallBrok
     await small.until_holding(anything=False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("structured", [False, True])
 async def test_a_stream_reads_batches_larger_than_the_memory(small, structured) -> None:
     await small.start(LARGE + ORDINARY + LARGE)
@@ -66,6 +68,7 @@ async def test_a_stream_reads_batches_larger_than_the_memory(small, structured) 
     await small.until_holding(anything=False)
 
 
+@pytest.mark.extended
 async def test_readers_that_get_no_memory_are_told_to_retry(small: SmallBroker) -> None:
     await small.start(LARGE, wait_max_ms=1)
     await small.responses.reservation().wait(MIB)
@@ -77,6 +80,7 @@ async def test_readers_that_get_no_memory_are_told_to_retry(small: SmallBroker) 
     assert await refusal(small.running.fetch()) == (grpc.StatusCode.RESOURCE_EXHAUSTED, 89)
 
 
+@pytest.mark.extended
 async def test_a_kafka_client_that_leaves_while_it_waits_holds_nothing(small: SmallBroker) -> None:
     await small.start(ORDINARY)
     small.clients[-1].send(FetchRequest(topics=FETCH.topics, min_bytes=MIB, max_wait_ms=60_000), 12)
@@ -87,6 +91,7 @@ async def test_a_kafka_client_that_leaves_while_it_waits_holds_nothing(small: Sm
     await small.until_holding(anything=False)
 
 
+@pytest.mark.extended
 async def test_a_kafka_client_that_does_not_read_loses_its_memory(small: SmallBroker) -> None:
     await small.start(batch(bytes(12 * MIB)))  # More than the kernel buffers.
     stalled = small.clients[-1]

@@ -129,6 +129,7 @@ async def test_all_that_was_sent_before_hanging_up_is_appended(
         pass
 
 
+@pytest.mark.extended
 async def test_a_retry_after_a_crash_is_no_second_append(alone: WholeBroker) -> None:
     await alone.create("kept")
     producer = await identity(alone)
@@ -146,6 +147,7 @@ async def test_a_retry_after_a_crash_is_no_second_append(alone: WholeBroker) -> 
     assert await log_end(alone, "kept") == 6
 
 
+@pytest.mark.extended
 async def test_committed_offsets_are_there_after_a_crash(alone: WholeBroker) -> None:
     await alone.create("read")
     await alone.ask(3, FindCoordinatorRequest(key="group"))
@@ -166,6 +168,7 @@ async def test_committed_offsets_are_there_after_a_crash(alone: WholeBroker) -> 
     assert partition.metadata == "so far"
 
 
+@pytest.mark.extended
 async def test_a_restart_begins_another_epoch(alone: WholeBroker) -> None:
     await alone.create("epochs")
     await alone.produce(batch(b"a", b"b"), name="epochs")

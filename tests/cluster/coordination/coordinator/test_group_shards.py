@@ -219,6 +219,7 @@ async def test_a_machine_whose_records_were_not_taken_is_thrown_away(groups: Gro
     assert await groups.committed() == 7
 
 
+@pytest.mark.extended
 async def test_a_disk_that_fails_is_reported_and_not_asked_again(groups: GroupWorld) -> None:
     groups.directory.fail(StorageError("broken"))
     assert await error_of(groups.commit(7)) is CoordinatorNotAvailableError
@@ -234,6 +235,7 @@ async def test_what_is_due_is_done(groups: GroupWorld) -> None:
     assert await groups.committed() == -1
 
 
+@pytest.mark.extended
 async def test_what_is_due_is_done_though_the_clock_is_set_back_after_a_standstill(
     groups: GroupWorld,
 ) -> None:

@@ -153,6 +153,7 @@ async def test_former_coordinator_is_freed_without_a_garbage_collection(groups):
     await until(lambda: old() is None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 async def test_what_was_committed_never_goes_back(groups: GroupWorld, seed: int) -> None:
     choose = random.Random(seed)

@@ -235,6 +235,7 @@ async def test_slow_disk_gives_the_largest_lag_first_and_the_next_at_the_next_sc
     assert seconds_of(second) == [52, 58]
 
 
+@pytest.mark.extended
 async def test_reading_that_no_scrape_needs_any_more_is_forgotten(world):
     await world.commit(8, group_id="a")
     await world.commit(2, group_id="b")

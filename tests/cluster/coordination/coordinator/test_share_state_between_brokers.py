@@ -59,6 +59,7 @@ def store(broker):
     return broker.wired.coordinators.share_state
 
 
+@pytest.mark.extended
 def test_write_waits_for_the_next_coordinator_and_the_next_leader_reads_it():
     with running_cluster() as cluster:
         group = Group(cluster)

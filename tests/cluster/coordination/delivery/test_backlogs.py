@@ -50,6 +50,7 @@ async def test_new_leader_does_not_count_finished_jobs_before_a_worker_connects(
     assert await accepted(queue) == 1
 
 
+@pytest.mark.extended
 async def test_producer_retries_while_the_progress_of_the_queue_is_unknown(queue):
     await queue.move_leader(OTHER)
     queue.store.is_open.clear()

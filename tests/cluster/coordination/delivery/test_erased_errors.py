@@ -59,6 +59,7 @@ def errors_after_a_restart(cluster):
     return [each.last_error for each in found]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fails", ["before", "while it starts", "after"])
 def test_error_leaves_with_its_job(cluster, fails):
     do(cluster, 0, take(cluster, "bob"))
@@ -95,6 +96,7 @@ def test_erasure_reaches_only_the_coordinators_of_share_groups(cluster):
     assert len(reach.partitions) == 1 < len(cluster.image.topics[reach.name].partitions)
 
 
+@pytest.mark.extended
 def test_errors_are_stored_again_after_an_erasure_that_was_not_recorded(cluster):
     do(cluster, 0, erasing(offsets=(OffsetRange(partition=0, start_offset=5),)))
     cluster.wait(2 * HOLD_MS)

@@ -129,6 +129,7 @@ async def test_topic_that_merely_has_a_share_group_keeps_its_records(queue, miss
     assert await queue.start_after_finishing_three_of_five() == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("position", "start"), [(1, 1), (5, 3)])
 async def test_jobs_stay_from_the_position_of_another_group_on(queue, position, start):
     queue.unread = Unread([0], {JOBS: position})

@@ -65,6 +65,7 @@ async def test_other_records_at_the_same_offsets_are_not_accepted(sharing, other
     assert (await holder.take())[0][0] == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("may_renew", "locked"), [("true", 1), ("false", 0)])
 async def test_lock_outlasts_its_duration_by_the_grace_if_it_may_be_renewed(
     sharing, may_renew, locked

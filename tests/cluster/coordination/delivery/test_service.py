@@ -135,6 +135,7 @@ async def test_group_without_sessions_and_partitions_is_forgotten_with_its_defau
     assert delivery.open_session(GROUP, "b").delivery_count_limit == 5
 
 
+@pytest.mark.extended
 @in_timed_world
 async def test_loaded_partitions_are_bounded(world):
     await world.create_topic("wide", partitions=20)
@@ -148,6 +149,7 @@ async def test_loaded_partitions_are_bounded(world):
         service.load(GROUP, JOBS)
 
 
+@pytest.mark.extended
 @in_timed_world
 async def test_state_that_has_ended_is_freed_with_its_timers_and_tasks(world):
     await world.configure(**SETTINGS)

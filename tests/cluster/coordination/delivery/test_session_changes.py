@@ -203,6 +203,7 @@ async def test_confirmation_waits_for_the_store_unless_all_ranges_only_change_lo
     assert [each.done() for each in pending] == [True, False]
 
 
+@pytest.mark.extended
 @in_timed_world
 async def test_request_with_any_reclaim_waits_for_the_state(world):
     await world.holder(jobs(2))

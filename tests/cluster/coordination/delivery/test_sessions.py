@@ -218,6 +218,7 @@ async def test_single_records_go_to_waiting_members_in_rotation(sharing):
     assert [await each for each in waiting] == [[(6, 9, 1)], [(9, 12, 1)], [(12, 15, 1)]]
 
 
+@pytest.mark.extended
 async def test_freed_locks_go_to_the_member_that_waits(sharing):
     await sharing.configure(share__partition__max__record__locks=10)
     await sharing.send(jobs(50))
@@ -375,6 +376,7 @@ async def test_a_start_beyond_the_end_of_the_log_skips_no_new_record(sharing):
     assert await member.take() == [(0, 1, 1)]
 
 
+@pytest.mark.extended
 async def test_a_deposed_leader_fails_what_waits_and_its_successor_continues(sharing):
     await sharing.send(jobs(3))
     member = sharing.member()

@@ -74,6 +74,7 @@ def delivered(cluster, target):
     return [record.value for batch in read_whole_log(log) for record in iterate_records(batch)]
 
 
+@pytest.mark.extended
 def test_a_large_batch_that_is_retried_at_the_next_leader_is_delivered_once(cluster):
     target, values = TopicPartition("web", 0), [b"%d" % n + bytes(1_500) for n in range(20)]
     schedule(cluster, target, values, delay_ms=6_000)
@@ -88,6 +89,7 @@ def test_a_large_batch_that_is_retried_at_the_next_leader_is_delivered_once(clus
     assert delivered(cluster, target) == values
 
 
+@pytest.mark.extended
 def test_a_batch_does_not_overtake_its_producers_first(cluster):
     target = TopicPartition("web", 0)
     assert schedule(cluster, target, [b"second"], delay_ms=0, sequence=1).retriable
@@ -101,6 +103,7 @@ def test_a_batch_that_was_overtaken_is_not_mistaken_for_a_retry(cluster):
     assert isinstance(schedule(cluster, target, [b"first"], delay_ms=0), OutOfOrderSequenceError)
 
 
+@pytest.mark.extended
 def test_a_deposed_leader_does_not_deliver_what_was_cancelled_at_its_successor(cluster):
     deposed = leader_of(cluster)
     other = next(each for each in cluster.machines if each is not deposed)
@@ -118,6 +121,7 @@ def test_a_deposed_leader_does_not_deliver_what_was_cancelled_at_its_successor(c
     assert delivered(cluster, target) == [b"first"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fails_over", [False, True])
 def test_an_erased_record_is_no_longer_pending_and_is_never_delivered(cluster, fails_over):
     target = TopicPartition("web", 0)
@@ -152,6 +156,7 @@ def erase(cluster, **selection):
     return results
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_record_that_is_due_while_its_erasure_starts_does_not_survive(cluster, number):
     target, clock = TopicPartition("web", number), leader_of(cluster).process.clock
@@ -240,6 +245,7 @@ def set_clocks(cluster, step_ms):
         machine.process.clock.wall_offset_ms += step_ms
 
 
+@pytest.mark.extended
 def test_one_clock_that_is_ahead_delivers_nothing_early(cluster):
     target = TopicPartition("web", 0)
     schedule(cluster, target, [b"v"], delay_ms=3_000)
@@ -249,6 +255,7 @@ def test_one_clock_that_is_ahead_delivers_nothing_early(cluster):
     cluster.until(lambda: delivered(cluster, target), 1_000)
 
 
+@pytest.mark.extended
 def test_clocks_that_are_set_back_postpone_a_due_time_but_not_a_delay(cluster):
     target, due_ms = TopicPartition("web", 0), leader_of(cluster).process.clock.wall_ms() + 4_000
     schedule(cluster, target, [b"at"], due_ms=due_ms)

@@ -172,6 +172,7 @@ async def test_log_is_not_rewritten_where_a_transaction_keeps_it_from_being_shor
     await until(lambda: groups.partition(CONSUMER_OFFSETS).log.log_start_offset > 0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(10, quick=3))
 async def test_any_history_leaves_what_a_dictionary_beside_it_says(
     groups: TransactionalGroups, seed: int
@@ -204,6 +205,7 @@ async def test_any_history_leaves_what_a_dictionary_beside_it_says(
             assert await groups.committed(group_id=name) == committed.get(name, -1)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("changes_leader", [False, True])
 async def test_compaction_keeps_an_offset_that_was_pending_while_the_log_was_rewritten(
     groups: TransactionalGroups, *, changes_leader: bool
@@ -246,6 +248,7 @@ async def test_offset_that_nothing_overtook_is_written_once(groups: Transactiona
     assert groups.log_end(CONSUMER_OFFSETS) == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(6, quick=2))
 async def test_compaction_changes_nothing_that_the_next_coordinator_answers(
     groups: TransactionalGroups, seed: int

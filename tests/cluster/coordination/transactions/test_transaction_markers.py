@@ -192,6 +192,7 @@ async def test_marker_for_an_earlier_leadership_of_this_broker_is_rejected(world
     assert world.stable_end() == 0
 
 
+@pytest.mark.extended
 async def test_marker_for_an_earlier_topic_of_that_name_is_rejected(world):
     await world.written()
 

@@ -257,6 +257,7 @@ async def test_decided_commit_succeeds_though_its_coordinator_is_deposed(patient
     assert await ending == producer
 
 
+@pytest.mark.extended
 async def test_abort_does_not_wait_for_its_markers(patient_world):
     producer = await begun(patient_world)
     patient_world.leader(ME).lets_go.clear()
@@ -297,6 +298,7 @@ async def test_producer_that_goes_on_waits_for_the_markers(world: TransactionWor
     assert await adding == [None]
 
 
+@pytest.mark.extended
 async def test_producer_that_goes_on_does_not_wait_for_ever(world: TransactionWorld) -> None:
     producer = await begun(world)
     world.leader(ME).lets_go.clear()

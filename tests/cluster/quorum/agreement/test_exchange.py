@@ -90,6 +90,7 @@ def test_the_last_view_of_a_dead_broker_joins_no_majority():
     assert with_cluster(scenario) == 0
 
 
+@pytest.mark.extended
 def test_the_confirmed_time_runs_on_while_all_peers_are_down():
     async def scenario(cluster):
         await started(cluster)
@@ -151,6 +152,7 @@ def test_brokers_that_wake_up_together_follow_their_clocks():
     assert with_cluster(scenario) == [10 * HOUR_MS] * 3
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("brokers", [1, 3])
 def test_after_a_jump_of_all_clocks_deliveries_follow_at_once_and_deletions_later(brokers):
     async def scenario(cluster):

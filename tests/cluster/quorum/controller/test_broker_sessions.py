@@ -29,6 +29,7 @@ def hang(cluster: Cluster, broker: int) -> None:
 # --- Living -----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 def test_brokers_that_live_are_never_fenced() -> None:
     async def scenario(cluster: Cluster) -> None:
         await cluster.start(leader=0)

@@ -116,6 +116,7 @@ async def test_driver_serves_on_after_giving_up() -> None:
         assert "web" in plane.image.topics
 
 
+@pytest.mark.extended
 async def test_large_decision_stops_at_the_entry_that_is_refused() -> None:
     async with control_plane() as plane:
         before = plane.quorum.proposals
@@ -127,6 +128,7 @@ async def test_large_decision_stops_at_the_entry_that_is_refused() -> None:
         assert plane.quorum.proposals - before == 1
 
 
+@pytest.mark.extended
 async def test_large_decision_whose_first_entry_conflicts_is_made_again_as_a_whole() -> None:
     async with control_plane() as plane:
         await plane.create("gone")

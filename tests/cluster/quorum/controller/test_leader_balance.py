@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from ottla.cluster.quorum.controller.leader_balance import SETTLING_INTERVAL_MS, SETTLING_MAX_MS
 from ottla.controller.degradation import PROBATION_FIRST_MS
 from ottla.controller.requests import CreateTopics, NewTopic
@@ -43,6 +45,7 @@ async def catch_up(cluster: Cluster) -> None:
         await propose_isr(cluster, TopicPartition("web", number), 0, 1, 2)
 
 
+@pytest.mark.extended
 def test_broker_that_hung_and_caught_up_leads_again_after_a_probation() -> None:
     async def scenario(cluster: Cluster) -> None:
         await balanced_cluster(cluster)
@@ -58,6 +61,7 @@ def test_broker_that_hung_and_caught_up_leads_again_after_a_probation() -> None:
     with_cluster(scenario)
 
 
+@pytest.mark.extended
 def test_broker_whose_disk_has_free_space_again_leads_within_seconds():
     async def scenario(cluster):
         await balanced_cluster(cluster)
@@ -85,6 +89,7 @@ def test_broker_that_has_not_caught_up_leads_nothing() -> None:
     with_cluster(scenario)
 
 
+@pytest.mark.extended
 def test_replica_that_takes_very_long_is_balanced_at_the_interval() -> None:
     async def scenario(cluster: Cluster) -> None:
         await balanced_cluster(cluster)
@@ -115,6 +120,7 @@ def test_next_controller_balances_what_the_last_one_left() -> None:
     with_cluster(scenario)
 
 
+@pytest.mark.extended
 def test_balanced_cluster_is_left_alone() -> None:
     async def scenario(cluster: Cluster) -> None:
         await balanced_cluster(cluster)

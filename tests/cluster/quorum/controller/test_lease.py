@@ -200,6 +200,7 @@ async def test_no_client_is_sent_to_a_coordinator_that_may_have_been_replaced(
         await groups.groups.coordinator_of("group")
 
 
+@pytest.mark.extended
 async def test_sessions_do_not_end_while_no_request_was_answered(groups: GroupWorld) -> None:
     await groups.commit(7)
     first = groups.machine

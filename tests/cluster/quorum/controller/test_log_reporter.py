@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 from uuid import UUID
 
+import pytest
+
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.quorum.controller.log_reporter import DueReports, LogReporter
 from ottla.controller.requests import ReportLogs
@@ -199,6 +201,7 @@ class Controller:
         self.heard.set()
 
 
+@pytest.mark.extended
 async def test_report_is_repeated_until_the_metadata_log_says_who_leads() -> None:
     controller, hosted = Controller(), Hosted({WEB: HeldLog()}, leaderless={WEB})
     metadata = MetadataCache(image_of(leader=NO_BROKER))

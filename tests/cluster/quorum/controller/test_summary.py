@@ -108,6 +108,7 @@ async def settled(cluster):
     await let_pass(SETTLED_MS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("error_of_one_ms", [0, YEAR_MS])
 def test_the_response_to_an_observer_does_not_grow_with_the_brokers(error_of_one_ms):
     async def scenario(cluster):
@@ -118,6 +119,7 @@ def test_the_response_to_an_observer_does_not_grow_with_the_brokers(error_of_one
     assert among(24, scenario) <= 1.1 * among(6, scenario)
 
 
+@pytest.mark.extended
 def test_the_controllers_work_grows_in_proportion_to_the_brokers():
     async def scenario(cluster):
         await settled(cluster)
@@ -139,6 +141,7 @@ def test_the_controllers_work_grows_in_proportion_to_the_brokers():
     assert among(24, scenario) <= 4.4 * among(6, scenario)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("wrong", [[0], [0, 1, 2], [3, 7, 8]])
 def test_observers_get_the_time_of_most_machines_whoever_votes(wrong):
     async def scenario(cluster):
@@ -151,6 +154,7 @@ def test_observers_get_the_time_of_most_machines_whoever_votes(wrong):
     assert among(9, scenario) == {0}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("short", "applied"), [(4, "604800000"), (5, "1")])
 def test_observers_delete_by_the_retention_that_most_machines_have(short, applied):
     async def scenario(cluster):
@@ -175,6 +179,7 @@ def test_dead_brokers_leave_the_views_of_a_summary_and_keep_their_position():
     assert among(6, scenario) == ([0, 1, 2, 3, 5], True)
 
 
+@pytest.mark.extended
 def test_only_voters_get_a_list_of_all_brokers():
     async def scenario(cluster):
         await settled(cluster)

@@ -126,6 +126,7 @@ async def test_every_call_that_is_over_is_closed() -> None:
     assert all(answer.closed for _, answer in calls.made)
 
 
+@pytest.mark.extended
 async def test_problem_is_logged_once_and_again_when_it_changes(
     caplog: pytest.LogCaptureFixture,
 ) -> None:

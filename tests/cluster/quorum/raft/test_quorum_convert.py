@@ -198,6 +198,7 @@ def test_frame_that_makes_no_sense_is_refused(message: quorum_pb2.QuorumFrame) -
 # --- Sizes ------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 def test_largest_append_fits_into_a_grpc_message() -> None:
     settings = RaftSettings()
     largest_number = 2**62

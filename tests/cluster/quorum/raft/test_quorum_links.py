@@ -101,6 +101,7 @@ async def test_observer_finds_every_voter(quorum: Quorum) -> None:
     await until(lambda: quorum[3].links.present == {VOTER_0, VOTER_1, VOTER_2})
 
 
+@pytest.mark.extended
 async def test_messages_arrive_in_order_in_both_directions(quorum: Quorum) -> None:
     zero, one = await quorum.listen(0, 1)
     await until(lambda: linked(quorum, 0, 1))
@@ -171,6 +172,7 @@ async def test_new_call_of_a_peer_replaces_its_link(
     assert [link for _, link, _ in zero.messages] == zero.links_with(1)[-1:]
 
 
+@pytest.mark.extended
 async def test_storm_of_calls_leaves_one_link_a_peer(
     quorum: Quorum, channels: BrokerChannels
 ) -> None:

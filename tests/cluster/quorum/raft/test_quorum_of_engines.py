@@ -33,6 +33,7 @@ async def leader_of(nodes: list[Voting]) -> Voting:
     return leaders(nodes)[-1]
 
 
+@pytest.mark.extended
 async def test_what_the_leader_commits_reaches_all_and_the_observer_too(
     nodes: list[Voting],
 ) -> None:
@@ -45,6 +46,7 @@ async def test_what_the_leader_commits_reaches_all_and_the_observer_too(
     assert {change.role for change in nodes[-1].roles} == {Role.OBSERVER}
 
 
+@pytest.mark.extended
 async def test_others_go_on_when_the_leader_is_gone(nodes: list[Voting]) -> None:
     first = await leader_of(nodes)
     await first.commit(b"by the first")
@@ -59,6 +61,7 @@ async def test_others_go_on_when_the_leader_is_gone(nodes: list[Voting]) -> None
     )
 
 
+@pytest.mark.extended
 async def test_voter_without_a_majority_waits_for_one(nodes: list[Voting]) -> None:
     leader = await leader_of(nodes)
     await leader.commit(b"with all")
@@ -81,6 +84,7 @@ async def test_observers_of_a_lone_voter_get_the_log(lone: list[Voting]) -> None
     await until(lambda: all(node.machine.entries == [b"an entry"] for node in observers))
 
 
+@pytest.mark.extended
 async def test_log_that_is_far_ahead_reaches_a_node_that_comes_late(tmp_path: Path) -> None:
     quorum = Quorum(voters=3)
     zero, one, two = quorum.prepare_to_vote(tmp_path)

@@ -318,6 +318,7 @@ async def test_first_image_is_that_of_the_first_tick() -> None:
     assert [image.metadata_offset for image in node.observer.images] == [1]
 
 
+@pytest.mark.extended
 async def test_peer_that_says_more_than_is_taken_is_refused_and_others_are_not() -> None:
     node = Node()
     taken = [node.driver.receive(PEER, 1, HELLO) for _ in range(RAFT_WAITING_MESSAGES_MAX + 1)]

@@ -529,6 +529,7 @@ async def test_lookup_beyond_this_brokers_metadata_is_retried(offsets):
         await site.reader.count(site, offsets)
 
 
+@pytest.mark.extended
 @in_virtual_time
 async def test_lookup_continues_after_its_caller_has_given_up():
     site = await singles(1)

@@ -64,6 +64,7 @@ async def test_first_failure_is_logged_at_once(events):
     assert events("archive.deletion_failed") == [{"reason": "s3://simulated is unavailable"}]
 
 
+@pytest.mark.extended
 @in_virtual_time
 async def test_garbage_beyond_the_limit_is_left_to_a_sweep():
     class Watched(Collector):

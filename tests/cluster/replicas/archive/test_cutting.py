@@ -87,6 +87,7 @@ async def test_damaged_batch_is_not_uploaded(tmp_path, position):
         await uploaded(job)
 
 
+@pytest.mark.extended
 @pytest.mark.integration
 async def test_process_reports_a_failure_and_then_does_the_next_job(tmp_path):
     job, chunks = job_for(tmp_path, [batch()] * 9), []

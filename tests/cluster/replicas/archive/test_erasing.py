@@ -117,6 +117,7 @@ async def test_later_record_of_an_erased_key_is_archived(world):
     assert (await world.read())[0][10] == value(10, b"ann")
 
 
+@pytest.mark.extended
 async def test_scan_of_several_steps_reaches_the_last_chunk(world):
     await world.write_keys(*[b"cy", b"ann"] * CHUNKS_PER_STEP)
     await world.round()
@@ -134,6 +135,7 @@ async def test_scan_whose_commit_failed_is_repeated(world):
     assert (world.has(b"ann"), await world.read()) == (False, (without(b"ann"), []))
 
 
+@pytest.mark.extended
 async def test_late_upload_of_a_deposed_leader_is_deleted_before_the_erasure_is_done(world):
     await world.publish(brokers={ME: broker(ME), OTHER: broker(OTHER, fenced=True)})
     await world.erase(b"ann")
@@ -226,6 +228,7 @@ async def test_deleted_topic_is_a_holding_until_its_objects_are_deleted(world):
     assert await world.holdings() == []
 
 
+@pytest.mark.extended
 async def test_erasure_of_other_partitions_changes_nothing(world):
     await world.erase(b"ann")
     (erasure,) = world.image.erasures

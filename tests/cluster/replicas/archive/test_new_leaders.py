@@ -49,6 +49,7 @@ async def next_offset(world):
     return (await world.appended(batch(b"new"), name="orders", acks=1)).base_offset
 
 
+@pytest.mark.extended
 async def test_log_that_continues_the_archive_is_kept(pair, events):
     await elect_follower(pair, archived_to=2, last_epoch=0)
 
@@ -61,12 +62,14 @@ async def test_log_that_ends_before_the_archive_does_not_reuse_archived_offsets(
     assert (await next_offset(pair.two), len(events(RESTARTED))) == (5, 1)
 
 
+@pytest.mark.extended
 async def test_log_with_another_history_keeps_its_later_records_aside(pair):
     await elect_follower(pair, archived_to=1, last_epoch=1)
 
     assert (await next_offset(pair.two), kept_offsets(pair.two.disk)) == (1, [1, 2])
 
 
+@pytest.mark.extended
 async def test_log_that_restarts_before_its_start_has_the_new_start_as_its_low_watermark(pair):
     hosted = pair.two.partition("orders")
     hosted.apply_journaled()

@@ -225,6 +225,7 @@ async def test_located_chunks_that_have_expired_are_dropped_by_the_next_search()
     assert [await site.is_located(web, offset) for offset in (9, 10, 100)] == [False, True, True]
 
 
+@pytest.mark.extended
 @in_virtual_time
 async def test_searches_are_bounded_and_the_least_recently_used_result_gives_way():
     site = Manifests()

@@ -79,6 +79,7 @@ async def write_randomly(world, random, records):
         await world.write(builder.build(), *ending)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 async def test_reads_lookups_and_counts_equal_those_in_a_list_of_the_records(world, seed):
     random, records = Random(seed), []
@@ -124,6 +125,7 @@ async def test_clients_see_the_start_of_the_archive(world):
     assert isinstance((await world.read(6)).error, OffsetOutOfRangeError)
 
 
+@pytest.mark.extended
 async def test_deleted_records_that_are_still_on_the_disk_are_neither_read_nor_found(world):
     await world.write(*(batch(value(n), timestamp_ms=START_MS - n) for n in range(10)))
     await world.archive(deletes=False)
@@ -273,6 +275,7 @@ async def test_the_next_chunks_are_downloaded_ahead(world):
     await until(lambda: world.held.downloads == world.chunk_names())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("world", [{"cache_bytes": 4_000}], indirect=True)
 async def test_more_readers_than_the_cache_holds_download_each_chunk_about_once(world):
     partitions = [TopicPartition("web", number) for number in range(12)]
@@ -321,6 +324,7 @@ async def test_chunk_that_has_left_the_memory_is_downloaded_only_once_more(world
 # --- A store that fails ---
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["missing", "flipped", "truncated"])
 async def test_a_bad_chunk_is_an_error_that_names_its_offsets_until_it_is_restored(
     world, fault, caplog
@@ -348,6 +352,7 @@ async def test_a_bad_chunk_is_an_error_that_names_its_offsets_until_it_is_restor
     assert await world.read_all() == numbered(range(30))
 
 
+@pytest.mark.extended
 async def test_a_missing_manifest_is_an_error_and_local_records_stay_readable(world):
     await world.fill(30)
     await world.write(batch(value(30)))
@@ -506,6 +511,7 @@ async def test_a_member_that_waits_for_a_download_does_not_spin(world):
     assert await taking == [(0, 5, 1)]
 
 
+@pytest.mark.extended
 async def test_a_failed_download_ends_no_lock_and_is_reported_once_the_member_holds_nothing(world):
     await world.fill(1, where=JOBS)
     await world.fill(1, where=JOBS)

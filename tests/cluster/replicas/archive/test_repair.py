@@ -65,6 +65,7 @@ async def judge(world, harm, groups):
         assert (await world.check()).faults == [], names
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "harm",
     ["delete", "damage", "deny", *(pytest.param(it, marks=slow) for it in ("truncate", "empty"))],
@@ -91,6 +92,7 @@ async def test_everything_but_the_chunks_is_rebuilt(world):
     await judge(world, "delete", [[it for it in world.bucket.objects if not it.endswith(".log")]])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_pages", [True, False])
 async def test_swapped_chunks_lose_nothing(world, has_pages):
     objects, one, other = world.bucket.objects, world.chunk(2), world.chunk(12)
@@ -104,6 +106,7 @@ async def test_swapped_chunks_lose_nothing(world, has_pages):
     assert await world.read() == (records(), [])
 
 
+@pytest.mark.extended
 async def test_foreign_files_are_ignored_and_stay(world):
     foreign = [world.path(it) for it in ("README", "000000/notes.log", "old/1.page", "000009/x")]
     world.lose_pages()
@@ -150,6 +153,7 @@ async def test_denied_page_is_not_exchanged_for_placeholders(world):
 # --- Sources ---
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lost", [".log", (".log", ".page")])
 async def test_leader_restores_what_its_disk_has_without_a_command(with_disk, lost):
     for name in with_disk.stored(lost):
@@ -174,6 +178,7 @@ async def test_supplied_batches_need_the_checksum_of_the_chunk(world):
     assert await world.read() == (records(), [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("content", [wrong(4, epoch=1), wrong(6), b"text"], ids=range(3))
 async def test_placeholder_rejects_batches_of_another_epoch_or_offset(world, content):
     world.lose_pages()
@@ -220,6 +225,7 @@ async def test_upload_of_another_leader_epoch_is_not_adopted_even_without_a_riva
     assert (await world.read())[0] == records(without=(8, 9))
 
 
+@pytest.mark.extended
 async def test_totals_of_the_lost_page_decide_between_rivals(world):
     leave_upload(world, wrong(8, text=b"longer"))
     world.lose_pages()
@@ -274,6 +280,7 @@ async def test_records_that_were_given_up_do_not_return_with_a_rebuilt_page(worl
 # --- Beside other work ---
 
 
+@pytest.mark.extended
 async def test_repair_that_is_cancelled_at_any_write_can_be_repeated(with_disk):
     def cancel_at(task, numbers, kind, _name):
         if kind == "put" and not next(numbers):
@@ -295,6 +302,7 @@ async def test_repair_that_is_cancelled_at_any_write_can_be_repeated(with_disk):
         assert await world.read() == (records(), [])
 
 
+@pytest.mark.extended
 async def test_uploads_and_garbage_collection_run_beside_a_repair(with_disk):
     async def work():
         for _ in range(3):
@@ -358,6 +366,7 @@ async def test_no_chunk_is_collected_while_pages_are_lost(world):
     assert world.stored(".log") == chunks
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("uploads", "collects"), [(1, True), (2, False)])
 async def test_older_metadata_keeps_later_uploads_until_their_offsets_are_deleted(
     world, uploads, collects

@@ -65,6 +65,7 @@ async def test_nothing_is_compacted_twice(world: World) -> None:
     assert len(world.counted.compactions) == 1
 
 
+@pytest.mark.extended
 async def test_log_with_too_many_keys_is_compacted_in_passes(world: World) -> None:
     await fill(world)
     pairs = [(b"%d" % number, b"") for number in range(12_000)]

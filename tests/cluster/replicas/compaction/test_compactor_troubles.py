@@ -164,6 +164,7 @@ async def test_damage_found_while_planning_takes_the_replica_offline(world, comp
     assert compactions.gave_way == []
 
 
+@pytest.mark.extended
 async def test_failure_is_forgotten_as_soon_as_the_retry_has_finished(world, compactions):
     world.disk.fail("append", errno.ENOSPC)
     compactor = compactor_of(world, compactions)

@@ -42,6 +42,7 @@ async def reports_of(process: CompactionProcess, job: CompactionJob) -> list[Rep
     return [report async for report in process.run(job)]
 
 
+@pytest.mark.extended
 async def test_jobs_are_done_one_after_another(tmp_path: Path) -> None:
     process = CompactionProcess()
     for _ in range(2):
@@ -59,6 +60,7 @@ async def test_jobs_are_done_one_after_another(tmp_path: Path) -> None:
     await process.stop()
 
 
+@pytest.mark.extended
 async def test_damage_is_reported(tmp_path: Path) -> None:
     process = CompactionProcess()
 
@@ -69,6 +71,7 @@ async def test_damage_is_reported(tmp_path: Path) -> None:
     await process.stop()
 
 
+@pytest.mark.extended
 async def test_missing_segment_fails_the_job_and_not_the_process(tmp_path: Path) -> None:
     process = CompactionProcess()
     job = job_in(tmp_path)
@@ -79,6 +82,7 @@ async def test_missing_segment_fails_the_job_and_not_the_process(tmp_path: Path)
     await process.stop()
 
 
+@pytest.mark.extended
 async def test_process_that_was_killed_is_started_again(tmp_path: Path) -> None:
     process = CompactionProcess()
     reports: list[Report] = []
@@ -93,6 +97,7 @@ async def test_process_that_was_killed_is_started_again(tmp_path: Path) -> None:
     await process.stop()
 
 
+@pytest.mark.extended
 async def test_process_that_died_between_jobs_costs_no_job(tmp_path):
     process = CompactionProcess()
     await reports_of(process, job_in(tmp_path))
@@ -152,6 +157,7 @@ async def test_no_process_starts_until_the_killed_one_has_exited(tmp_path, exit_
     assert sum("7 was killed but has not exited" in each for each in reasons) == rejected_jobs
 
 
+@pytest.mark.extended
 def test_process_whose_broker_died_with_reports_unread_ends_quietly(tmp_path):
     ours, theirs = socket.socketpair()
     with ours, theirs:
@@ -163,6 +169,7 @@ def test_process_whose_broker_died_with_reports_unread_ends_quietly(tmp_path):
     assert process.communicate()[1] == b""
 
 
+@pytest.mark.extended
 async def test_process_that_hangs_is_killed_and_replaced(tmp_path):
     progress = count()
     process = CompactionProcess(stall_ms=10, bytes_read=lambda _: next(progress))
@@ -223,6 +230,7 @@ def test_work_ends_with_the_broker() -> None:
         pace.has_read(1 << 20)
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems have no such class")
 async def test_process_leaves_processors_to_others_if_it_is_told_to(tmp_path: Path) -> None:
     process = CompactionProcess()

@@ -59,6 +59,7 @@ async def test_quiet_topic_is_compacted_before_its_maximum_lag(world, at_ms, wri
     assert b"private" not in values_in(world)
 
 
+@pytest.mark.extended
 async def test_maximum_lag_is_kept_together_with_a_minimum(world):
     await fill(world, max_compaction_lag_ms=str(HOUR_MS), min_compaction_lag_ms=str(HOUR_MS // 2))
     await erase(world)
@@ -80,6 +81,7 @@ async def test_segment_closed_by_segment_ms_is_compacted_without_another_append(
     assert values_in(world) == [None]
 
 
+@pytest.mark.extended
 async def test_quiet_follower_compacts_too():
     pair = Pair()
     await pair.start()
@@ -95,6 +97,7 @@ async def test_quiet_follower_compacts_too():
         await pair.stop()
 
 
+@pytest.mark.extended
 async def test_short_maximum_lag_overrides_a_long_backoff(world):
     compactor = compactor_of(world, config=replace(CONFIG, backoff_ms=HOUR_MS))
     assert compactor.interval_ms == HOUR_MS

@@ -140,6 +140,7 @@ async def test_full_disk_is_freed_by_compacting_an_active_segment(world):
     assert world.free_bytes > 6 * MIB
 
 
+@pytest.mark.extended
 async def test_full_disk_does_not_wait_for_the_dirty_ratio(world):
     await segment(world, range(30))
     await compactor_of(world).run_due()
@@ -190,6 +191,7 @@ async def test_segment_that_frees_little_does_not_borrow(world):
     assert len(keys_in(world)) == 6
 
 
+@pytest.mark.extended
 async def test_later_segment_is_compacted_although_an_earlier_one_does_not_fit(world):
     await segment(world, MOSTLY_LIVE)
     await segment(world, [99] * 20)
@@ -233,6 +235,7 @@ async def test_compaction_gives_way_to_what_fills_the_disk_meanwhile(world):
     assert not world.directory.spare.claims
 
 
+@pytest.mark.extended
 async def test_abandoned_segment_does_not_keep_its_space(world):
     await segment(world, MOSTLY_LIVE)
     compactions = CompactionsHere(world.disk)

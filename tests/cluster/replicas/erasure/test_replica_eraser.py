@@ -357,6 +357,7 @@ async def test_record_that_takes_a_truncated_offset_of_the_reach_stays(pair):
     assert records_in(pair.one.partition("orders").log) == [(0, ADA, b"0")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("method", ["truncate_to", "start_at"])
 async def test_records_that_return_after_a_truncation_are_erased_again(world, method):
     partition = await fill(world)

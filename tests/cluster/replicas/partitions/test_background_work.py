@@ -124,6 +124,7 @@ async def test_new_leader_knows_at_once_that_it_is_under_replicated(world):
     assert world.partition().is_under_replicated
 
 
+@pytest.mark.extended
 async def test_many_roles_are_given_within_a_few_turns_of_the_event_loop(world):
     await world.create_topic("wide", partitions=100)
 

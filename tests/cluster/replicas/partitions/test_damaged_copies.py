@@ -222,6 +222,7 @@ async def test_damage_found_during_a_truncation_leaves_the_log_alone(pair: Pair)
     assert pair.one.replicas.offline == {}
 
 
+@pytest.mark.extended
 async def test_repair_is_logged_once(pair: Pair, caplog) -> None:
     caplog.set_level(logging.INFO, logger="ottla")
     damage(pair.two)

@@ -46,6 +46,7 @@ async def test_deleted_records_are_not_back_after_a_crash(world: World) -> None:
     assert log_start_after_crash(world, TopicPartition("web", 0)) == 2
 
 
+@pytest.mark.extended
 async def test_followers_have_deleted_the_records_for_good_when_it_is_answered(pair: Pair) -> None:
     assert await pair.one.offsets.delete_records([(ORDERS, Offset(2))]) == [2]
 
@@ -66,6 +67,7 @@ async def test_it_is_not_answered_while_a_follower_in_sync_has_the_records(pair:
     assert error_of(result) is RequestTimedOutError
 
 
+@pytest.mark.extended
 async def test_asking_again_waits_again(pair: Pair) -> None:
     await pair.two.disconnect()
     pair.one.partition("orders").delete_records_before(Offset(2))
@@ -77,6 +79,7 @@ async def test_asking_again_waits_again(pair: Pair) -> None:
     assert await deleting == [2]
 
 
+@pytest.mark.extended
 async def test_new_leader_makes_up_for_the_deletion_that_its_election_names(pair: Pair) -> None:
     await pair.change(leader=pair.two.broker_id, deleted_before=2)
 

@@ -113,6 +113,7 @@ async def test_creation_advances_however_often_leaders_change():
     assert world.created == PARTITIONS
 
 
+@pytest.mark.extended
 @in_virtual_time
 async def test_topic_that_is_deleted_during_an_interruption_leaves_no_log():
     world = await world_that_creates()

@@ -146,6 +146,7 @@ async def test_short_disk_applies_the_limit_exactly_and_removes_files_at_once(wo
     assert world.batches_on_disk() == 30
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("usable_bytes", "start"), [(0, 10), (100 * MIB, 0)])
 async def test_leader_with_space_applies_the_limit_for_a_full_follower(world, usable_bytes, start):
     async def measure(_broker, partitions):
@@ -163,6 +164,7 @@ async def test_leader_with_space_applies_the_limit_for_a_full_follower(world, us
     assert world.partition().log.log_start_offset == start
 
 
+@pytest.mark.extended
 async def test_records_are_copied_only_once_while_the_disk_stays_short(world):
     await append(world, 40)
     world.free_bytes = RESERVE_BYTES * 3 // 2

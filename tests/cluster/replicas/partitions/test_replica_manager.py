@@ -526,6 +526,7 @@ async def test_partition_whose_directory_is_gone_starts_again_if_no_leader_count
     await again.stop()
 
 
+@pytest.mark.extended
 async def test_log_that_cannot_be_made_takes_its_partition_offline_alone(world: World) -> None:
     world.disk.fail("append", errno.EIO, name_suffix="orders-0/partition.metadata.tmp")
 

@@ -99,6 +99,7 @@ async def commit_alone(leading, count, *, number=0):
     await until(lambda: leading.partition("orders", number).high_watermark == count)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_cold", [False, True], ids=["from memory", "from the disk"])
 async def test_who_catches_up_is_sent_what_it_wants_in_a_second(
     leading: Leading, *, is_cold: bool
@@ -254,6 +255,7 @@ async def test_limit_is_lifted_at_once(leading: Leading) -> None:
     await follower.has(5)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rate", [None, 1_000_000])
 async def test_throttle_of_the_leader_that_is_removed_or_raised_ends_the_wait(leading, rate):
     leading.sending_rate = 1
@@ -357,6 +359,7 @@ async def _said(pair: Pair, rate: int) -> None:
     await until(is_said)
 
 
+@pytest.mark.extended
 async def test_copying_goes_on_beyond_the_first_credit(pair: Pair) -> None:
     await pair.put_orders(max_message_bytes="4000000")
     large = batch(bytes(3_000_000))

@@ -101,6 +101,7 @@ async def test_marker_waits_for_the_replica(pair):
     assert len(log.aborted_transactions(start_offset=0, end_offset=log.log_end_offset)) == 1
 
 
+@pytest.mark.extended
 async def test_follower_removes_a_tombstone_only_when_the_third_replica_is_gone(pair):
     await pair.change(replicas=(ME, OTHER, 3))
     await write(pair, record(b"a", None), record(b"b", b"1"))
@@ -154,6 +155,7 @@ async def test_replica_that_missed_a_marker_is_rebuilt(pair):
     assert log.last_stable_offset(log.log_end_offset) == log.log_end_offset
 
 
+@pytest.mark.extended
 async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_memory(pair):
     await until(lambda: pair.one.partition("orders").followers)
     followers = pair.one.partition("orders").followers
@@ -171,6 +173,7 @@ async def test_new_replica_is_not_sent_a_removed_value_that_the_leader_has_in_me
     assert records_in(log_of(pair.two)) == [(2, b"b", b"1")]
 
 
+@pytest.mark.extended
 async def test_transaction_whose_marker_was_deleted_does_not_stay_open_on_the_replica(pair):
     await abort_while_away(pair)
     await write(pair, record(b"b", b"1"))

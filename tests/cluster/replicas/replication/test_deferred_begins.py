@@ -70,6 +70,7 @@ def test_request_that_the_follower_ended_is_not_answered():
     assert rejections((0, begin(1, 2)), (125, FollowRequest(end=[1]))) == {2: DEFERRED_MS}
 
 
+@pytest.mark.extended
 def test_number_of_deferred_requests_is_bounded():
     with pytest.raises(InvalidRequestError, match="more partitions"):
         rejections((0, begin(*range(LOGS_PER_DIRECTORY_MAX + 1))))

@@ -52,6 +52,7 @@ async def finish_truncation(pair: Pair) -> None:
     await until(lambda: not pair.one.partition("orders").is_truncating)
 
 
+@pytest.mark.extended
 async def test_retention_waits_until_a_truncated_replica_leads_again(pair: Pair) -> None:
     log = await begin_truncation(pair, retention_ms="1000")
 
@@ -66,6 +67,7 @@ async def test_retention_waits_until_a_truncated_replica_leads_again(pair: Pair)
     assert log.log_start_offset >= 2
 
 
+@pytest.mark.extended
 async def test_segment_is_not_rolled_during_a_truncation(pair: Pair) -> None:
     log = await begin_truncation(pair, segment_ms="1000")
 
@@ -75,6 +77,7 @@ async def test_segment_is_not_rolled_during_a_truncation(pair: Pair) -> None:
     assert log.segment_count == 2
 
 
+@pytest.mark.extended
 async def test_compaction_waits_for_the_end_of_a_truncation(pair: Pair) -> None:
     log = await begin_truncation(pair, cleanup_policy="compact")
     compactor = compactor_of(pair.one)
@@ -107,6 +110,7 @@ async def test_new_settings_request_no_flush_during_a_truncation(pair: Pair) -> 
     assert not is_requested
 
 
+@pytest.mark.extended
 async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair) -> None:
     await begin_truncation(pair)
 
@@ -119,6 +123,7 @@ async def test_log_of_a_deleted_topic_stays_until_its_truncation_ends(pair: Pair
     assert "orders-0" not in pair.one.disk.list(DIRECTORY)
 
 
+@pytest.mark.extended
 async def test_room_on_the_disk_requests_no_flush_during_a_truncation(pair: Pair) -> None:
     await begin_truncation(pair, write_caching="true", flush_messages="1000")
     await until(lambda: pair.one.disk.waiting)

@@ -31,6 +31,7 @@ RESPONSES = st.builds(
 )
 
 
+@pytest.mark.extended
 @given(response=RESPONSES)
 def test_what_is_encoded_is_decoded(response):
     assert decode(encode(response)) == response

@@ -42,6 +42,7 @@ async def test_follower_gives_back_old_records_and_the_leader_does_not(pair, seg
     assert await filled(pair) == [[True, True], [False, True]]
 
 
+@pytest.mark.extended
 async def test_follower_that_consumers_read_from_keeps_all(pair):
     await pair.put_orders()
     pair.two.partition("orders").following.serve_readers()

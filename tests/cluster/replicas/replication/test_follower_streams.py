@@ -177,6 +177,7 @@ async def test_large_batches_of_a_follower_that_catches_up_are_not_put_off_for_e
     assert first_message_of(follower, 0) <= 2
 
 
+@pytest.mark.extended
 async def test_batch_read_from_the_disk_is_no_addition_to_a_full_message(
     leading: Leading,
 ) -> None:
@@ -262,6 +263,7 @@ async def test_follower_that_catches_up_does_not_hold_up_those_in_step(leading: 
     assert first_message_of(follower, 1) <= 1
 
 
+@pytest.mark.extended
 async def test_record_goes_before_all_that_others_have_to_catch_up_with(
     leading: Leading,
 ) -> None:
@@ -530,6 +532,7 @@ async def test_follower_comes_in_sync_again(leading: Leading) -> None:
     assert [member.broker_id for member in proposed[0].members] == [ME, OTHER, THIRD]
 
 
+@pytest.mark.extended
 async def test_many_partitions_are_begun_a_few_hundred_a_message(leading: Leading) -> None:
     await leading.put_orders(partitions=300)
     follower = leading.follower()
@@ -541,6 +544,7 @@ async def test_many_partitions_are_begun_a_few_hundred_a_message(leading: Leadin
     assert max(len(message.partitions) for message in follower.messages) <= 256
 
 
+@pytest.mark.extended
 async def test_second_stream_ends_too_when_its_broker_has_registered_again(
     leading: Leading,
 ) -> None:

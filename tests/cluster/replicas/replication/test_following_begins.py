@@ -173,6 +173,7 @@ async def test_follower_that_learns_first_of_the_new_leader_waits_for_it(
     assert not follower.entries[0].HasField("error")
 
 
+@pytest.mark.extended
 async def test_follower_of_an_unknown_topic_is_refused_after_a_while(leading: Leading) -> None:
     follower = leading.follower()
 

@@ -3,6 +3,8 @@
 import asyncio
 from unittest.mock import ANY
 
+import pytest
+
 from ottla.cluster.replicas.replication.send_progress import SendProgress
 from ottla.model.errors import NotLeaderOrFollowerError
 from ottla.replication.leader import IsrMember
@@ -111,6 +113,7 @@ async def test_other_tasks_run_while_many_partitions_begin(leading):
     assert await followed_counts(partitions) == [0, ANY, MANY]
 
 
+@pytest.mark.extended
 async def test_other_tasks_run_during_a_heartbeat_for_many_partitions(leading):
     partitions = await many_partitions(leading)
     follower = leading.follower()

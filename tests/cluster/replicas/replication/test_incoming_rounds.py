@@ -16,6 +16,8 @@ from tests.cluster.replicas.replication.copying import ORDERS, Pair
 from tests.cluster.world import OTHER, World, until
 from tests.support.batches import batch
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 async def pair():

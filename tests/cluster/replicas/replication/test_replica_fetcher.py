@@ -129,6 +129,7 @@ async def test_write_caching_switched_off_while_there_is_no_leader_syncs_after_t
         assert world.partition("orders").log.durable_end_offset == 1
 
 
+@pytest.mark.extended
 async def test_many_partitions_begin_in_one_message(pair: Pair) -> None:
     await pair.put_orders(partitions=70)
     await until(lambda: sum(len(r.begin) for p in pair.two.pipes for r in p.requests) == 70)
@@ -279,6 +280,7 @@ async def test_who_starts_empty_gets_the_batch_in_which_the_leaders_log_starts(
     await until(lambda: pair.two.log_end("orders") == 5)
 
 
+@pytest.mark.extended
 async def test_the_log_start_follows_the_leaders(pair: Pair) -> None:
     await pair.put_orders()
     await pair.one.appended(batch(b"a"), name="orders")
@@ -291,6 +293,7 @@ async def test_the_log_start_follows_the_leaders(pair: Pair) -> None:
     await until(lambda: pair.two.partition("orders").log.log_start_offset == 1)
 
 
+@pytest.mark.extended
 async def test_a_partition_that_moved_away_is_deleted_and_others_go_on(pair: Pair) -> None:
     await pair.put_orders(partitions=2)
     await pair.one.appended(name="orders", number=1)
@@ -374,6 +377,7 @@ async def test_a_disk_that_fails_ends_copying(pair: Pair) -> None:
     assert pair.one.partition("orders").high_watermark == 1
 
 
+@pytest.mark.extended
 async def test_follower_knows_the_producers_of_what_it_has_copied(pair: Pair) -> None:
     await pair.put_orders()
     await pair.one.appended(batch(b"a", producer_id=7, producer_epoch=0, sequence=0), name="orders")

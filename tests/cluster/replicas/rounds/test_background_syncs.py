@@ -59,6 +59,7 @@ async def test_waiting_sync_is_hurried_when_its_replica_joins_the_in_sync_set():
     assert [each.is_synced for each in behind[-2:]] == [False, True]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_stopping", [False, True])
 @in_virtual_time
 async def test_barrier_and_stop_wait_for_all_background_syncs(is_stopping):
@@ -97,6 +98,7 @@ async def site_in_checkpoint(*, write_s=0):
     return site, logs
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("write_s", "most"), [(0, SYNC_THREADS), (2 * CONTENDED_WRITE_S, BACKGROUND_LOGS_MIN)]
 )

@@ -165,6 +165,7 @@ async def test_small_batch_behind_a_large_one_goes_to_the_journal_again():
         assert (world.disk.counts["overwrite"], world.disk.counts["sync"]) == (1, 1)
 
 
+@pytest.mark.extended
 async def test_segments_are_written_behind_without_further_appends():
     async with running() as world:
         await with_topic(world)
@@ -316,6 +317,7 @@ async def test_log_that_a_full_disk_kept_from_opening_is_served_without_a_restar
         assert (await world.appended()).base_offset == 4
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("holds_parts", [True, False])
 async def test_log_that_was_opened_late_survives_the_next_crash(holds_parts):
     disk = await full_at_startup(holds_parts=holds_parts)
@@ -476,6 +478,7 @@ async def test_failed_release_fails_the_directory():
         assert world.directory.failure is not None
 
 
+@pytest.mark.extended
 async def test_tail_is_written_behind_while_the_journal_hangs():
     async with running() as world:
         await with_topic(world)

@@ -58,12 +58,14 @@ async def echoes_of(call, messages):
     return [bytes(await call.receive()) for _ in messages]
 
 
+@pytest.mark.extended
 async def test_messages_of_all_sizes_arrive_whole_and_in_order(call_leader):
     messages = generated_messages()
 
     assert await echoes_of(await call_leader(), messages) == messages
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("options", [SMALL_WINDOWS, PINGS], ids=["small windows", "pings"])
 async def test_our_follower_obeys_the_options_of_grpcio(site, options):
     messages = generated_messages()
@@ -72,6 +74,7 @@ async def test_our_follower_obeys_the_options_of_grpcio(site, options):
     assert await echoes_of(call, messages) == messages
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("options", [SMALL_WINDOWS, PINGS], ids=["small windows", "pings"])
 async def test_our_leader_obeys_the_options_of_grpcio(site, options):
     messages = generated_messages()
@@ -80,6 +83,7 @@ async def test_our_leader_obeys_the_options_of_grpcio(site, options):
     assert await echoes_of(call, messages) == messages
 
 
+@pytest.mark.extended
 @plain_only
 async def test_call_outlasts_its_first_window(call_leader):
     call, size = await call_leader(), 20 * MIB

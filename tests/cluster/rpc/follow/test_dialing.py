@@ -38,6 +38,7 @@ async def test_closed_port_is_reported_and_the_grpc_port_is_used(site, caplog):
     await until(lambda: caplog.messages == ["replication.port_unreachable"])
 
 
+@pytest.mark.extended
 async def test_port_that_drops_connections_does_not_delay_the_call(site):
     """The kernel drops connections to a port whose backlog is full, as a firewall does."""
     address, dialer = await site.grpcio_leader(), site.dialer()

@@ -112,6 +112,7 @@ def test_messages_survive_small_windows_padding_pings_and_split_frames(is_client
     assert b"".join(each.data for each in talk.of_h2(events.DataReceived)) == expected
 
 
+@pytest.mark.extended
 @both_roles
 def test_long_headers_are_continued_in_both_directions(is_client):
     talk = Conversation(is_client=is_client, headers=LONG)
@@ -248,6 +249,7 @@ def test_connection_must_start_with_settings(is_client, start):
         ours.receive(start)
 
 
+@pytest.mark.extended
 @both_roles
 def test_damaged_conversations_raise_only_framing_errors(is_client):
     talk = Conversation(is_client=is_client)

@@ -84,6 +84,7 @@ PROXIES = pytest.mark.parametrize(
 )
 
 
+@pytest.mark.extended
 @plain_only
 @PROXIES
 async def test_proxy_at_the_replication_port_is_passed_over_and_named(site, respond, words, caplog):
@@ -134,6 +135,7 @@ async def test_replication_port_that_does_not_name_its_broker_is_used(site):
     assert call.address == port
 
 
+@pytest.mark.extended
 @plain_only
 async def test_call_to_a_leader_that_has_nothing_to_send_is_kept(site):
     status = LinkStatus(LEADER)

@@ -1,5 +1,7 @@
 """Whole brokers, in virtual time, agree on a topic's hash, also while some of them are down."""
 
+import pytest
+
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.common.record.key_hash import crc32_partition, partition_for_key
 from ottla.model.ids import TopicPartition
@@ -27,6 +29,7 @@ def published_partitions(cluster, machine, topic, keys):
     return [partition for partition, _ in results[0].positions]
 
 
+@pytest.mark.extended
 def test_any_broker_follows_the_keys_at_other_leaders_and_stores_their_hash():
     with running_cluster() as cluster:
         write_like_librdkafka(cluster, "web")
@@ -37,6 +40,7 @@ def test_any_broker_follows_the_keys_at_other_leaders_and_stores_their_hash():
         assert cluster.image.topics["web"].configs["key.hash"] == "crc32"
 
 
+@pytest.mark.extended
 def test_hash_is_followed_without_a_controller_and_with_offline_partitions():
     with running_cluster() as cluster:
         write_like_librdkafka(cluster, "lone")

@@ -84,6 +84,7 @@ async def site():
 # --- The hash ---
 
 
+@pytest.mark.extended
 async def test_producer_follows_the_hash_of_librdkafka(site):
     topic = await site.topic(cleanup_policy="compact")
     await site.write(topic, partitions=BY_CRC32)
@@ -91,6 +92,7 @@ async def test_producer_follows_the_hash_of_librdkafka(site):
     assert await site.write(topic, value=None) == BY_CRC32
 
 
+@pytest.mark.extended
 async def test_blocking_producer_follows_the_hash_of_librdkafka(site):
     topic = await site.topic()
     await site.write(topic, partitions=BY_CRC32)
@@ -116,6 +118,7 @@ async def test_send_nowait_follows_the_hash_and_the_schema(site):
     assert [each.result().partition for each in sent] == BY_CRC32
 
 
+@pytest.mark.extended
 async def test_producer_that_began_with_an_empty_topic_follows_the_keys_that_came_later(site):
     topic = await site.topic()
     async with Producer(site.address) as producer:
@@ -127,6 +130,7 @@ async def test_producer_that_began_with_an_empty_topic_follows_the_keys_that_cam
     assert [each.result().partition for each in sent] == BY_CRC32
 
 
+@pytest.mark.extended
 async def test_hash_of_the_first_writer_stays_although_another_writes_more(site):
     topic = await site.topic()
     await site.write(topic, KEYS[:1])
@@ -135,6 +139,7 @@ async def test_hash_of_the_first_writer_stays_although_another_writes_more(site)
     assert await site.write(topic) == BY_MURMUR2
 
 
+@pytest.mark.extended
 async def test_running_producer_forgets_the_hash_of_a_recreated_topic(site):
     topic = await site.topic(key_hash="crc32")
     async with Producer(site.address) as producer, Admin(site.address) as admin:
@@ -152,6 +157,7 @@ async def test_running_producer_forgets_the_hash_of_a_recreated_topic(site):
     assert [each.result().partition for each in sent] == expected
 
 
+@pytest.mark.extended
 async def test_scheduled_record_follows_the_hash(site):
     topic = await site.topic()
     await site.write(topic, partitions=BY_CRC32)
@@ -166,6 +172,7 @@ async def test_scheduled_record_follows_the_hash(site):
     )
 
 
+@pytest.mark.extended
 async def test_deletion_fails_in_a_compacted_topic_without_a_known_hash_until_one_is_set(site):
     topic = await site.topic(cleanup_policy="compact")
     await site.write(topic, partitions=[1] * len(KEYS))
@@ -182,6 +189,7 @@ async def test_deletion_fails_in_a_compacted_topic_without_a_known_hash_until_on
 # --- Values ---
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("value", [{"id": 1}, User(1), '{"id": 1}'])
 async def test_value_is_encoded_by_the_latest_schema(site, value):
     topic = await site.topic(1)
@@ -202,6 +210,7 @@ async def test_value_that_does_not_match_the_schema_is_rejected(site, value):
         await site.write(topic, [None], value=value)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("value", "options"), [(b"7", {}), (7, {"value_serializer": lambda it: b"%d" % it})]
 )
@@ -240,6 +249,7 @@ async def test_publish_encodes_json_and_keeps_what_names_a_schema_or_opts_out(si
 # --- The form of keys ---
 
 
+@pytest.mark.extended
 async def test_key_keeps_its_bytes_after_its_schema_gets_a_new_version(site):
     topic = await site.topic(key_index="true")
     first = await site.register(f"{topic}-key")
@@ -266,6 +276,7 @@ async def test_keys_finds_what_another_client_wrote_with_an_earlier_version(site
         assert (await keys.get({"id": 1})).value == b"v"
 
 
+@pytest.mark.extended
 async def test_rejected_key_does_not_decide_the_form(site):
     topic = await site.topic(1)
     await site.register(f"{topic}-key")
@@ -278,6 +289,7 @@ async def test_rejected_key_does_not_decide_the_form(site):
     assert [each.key for each in await site.stored(topic, 1)] == [second + ONE]
 
 
+@pytest.mark.extended
 async def test_plain_keys_stay_plain_after_a_schema_is_registered(site):
     topic = await site.topic(1, cleanup_policy="compact")
     await site.write(topic, [{"id": 1}])

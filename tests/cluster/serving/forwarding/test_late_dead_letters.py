@@ -14,6 +14,8 @@ from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import b
 from tests.simulation.small_cluster import running_cluster
 from tests.support.batches import batch
 
+pytestmark = pytest.mark.extended
+
 LETTERS = TopicPartition("dlq.web", 0)
 QUEUE = SubscribeRequest(topic="web", queue=True)
 

@@ -31,6 +31,7 @@ async def outcomes(*appends):
     return [type(each) if isinstance(each, Exception) else each for each in found]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("configs", [{}, {"compression_type": "zstd"}])
 async def test_each_append_of_several_groups_gets_the_offsets_of_its_own_records(pair, configs):
     node = await busy(pair, **configs)
@@ -80,6 +81,7 @@ async def test_a_key_in_an_open_transaction_delays_the_others_only_briefly(pair)
     assert await blocked == 3
 
 
+@pytest.mark.extended
 async def test_the_outcome_of_each_append_is_unknown_if_the_leadership_ends_before_the_commit(pair):
     node = await busy(pair)
     pair.pipe.delivers.clear()

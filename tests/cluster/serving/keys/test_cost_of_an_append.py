@@ -55,6 +55,7 @@ async def calls_of_wave(node, wave):
     return calls
 
 
+@pytest.mark.extended
 async def test_appends_that_need_the_index_file_share_their_steps(pair):
     node = await pair.open()
     await node.put(b"old", b"")

@@ -23,6 +23,7 @@ async def erased(node, **selection):
     await erase(node.world, reach, keys=keys, discard_index=discard)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_indexed", [True, False])
 async def test_erased_key_is_absent_and_can_be_created_again(pair, is_indexed):
     node = await pair.open()

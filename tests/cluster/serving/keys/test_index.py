@@ -156,6 +156,7 @@ async def table(world, tmp_path):
     await indexed.stop()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", seeds(4, quick=2))
 async def test_queries_match_the_log_through_flushes_merges_expiry_and_restarts(table, seed):
     draw, is_compacted, start, log = random.Random(seed), seed % 2, 0, []
@@ -301,6 +302,7 @@ async def test_merge_with_the_oldest_run_drops_tombstones(table):
     assert await table.offset_of(b"a") is None
 
 
+@pytest.mark.extended
 async def test_file_does_not_grow_while_the_same_keys_are_overwritten(table):
     await table.create(replace(SIZES, block_entries=164), **COMPACTED)
     for _ in range(20):

@@ -33,6 +33,7 @@ async def rejoin(pair):
     return await next_proposal(pair)
 
 
+@pytest.mark.extended
 async def test_a_follower_joins_at_once_and_is_indexing_until_it_has_indexed_its_log(pair):
     assert await rejoin(pair) == ((ME, OTHER), {OTHER})
     await pair.second.indexes.of(pair.second.partition).reach(1)

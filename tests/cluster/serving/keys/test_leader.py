@@ -96,6 +96,7 @@ async def test_an_append_without_conditions_does_not_hide_an_earlier_write(node)
     assert await node.get(b"a") == (0, b"1")
 
 
+@pytest.mark.extended
 async def test_an_append_obeys_the_topics_compression_and_size_limit(pair):
     node = await pair.open(compression_type="zstd", max_message_bytes="200")
     with pytest.raises(MessageTooLargeError):
@@ -185,6 +186,7 @@ async def test_concurrent_attempts_of_one_request_are_appended_once(node):
     assert sorted(results) == [(0, False), (0, True)]
 
 
+@pytest.mark.extended
 async def test_the_next_leader_recognizes_an_append_that_was_in_doubt(pair, node):
     pair.pipe.delivers.clear()
     sent = request((b"a", b"1"))
@@ -304,6 +306,7 @@ async def test_a_response_from_a_large_batch_stops_at_its_size(node, codec):
     assert offsets == {b"200": 200, b"201": 201, b"none": None}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_history", [False, True])
 async def test_a_slow_read_returns_what_it_has_before_its_deadline(node, is_history):
     for key in b"a", b"b":  # in batches that only a thread reads

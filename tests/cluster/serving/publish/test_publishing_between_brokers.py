@@ -28,6 +28,7 @@ def publish(machine, *, rounds):
     return clients
 
 
+@pytest.mark.extended
 def test_records_are_appended_once_and_in_order_although_a_leader_is_killed():
     with running_cluster() as cluster:
         killed = cluster.choose(controller=False)
@@ -73,6 +74,7 @@ def stored_count(cluster):
 KEYS = [b"%d" % number for number in range(12)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("keys", [KEYS, [None]], ids=["keys", "no key"])
 def test_repeat_gets_its_first_positions_whenever_partitions_were_added(keys):
     with running_cluster() as cluster:

@@ -252,6 +252,7 @@ async def test_resource_that_is_not_known_here_is_an_error_of_its_own(
     assert [code(result) for result in results] == [error, "NONE"]
 
 
+@pytest.mark.extended
 async def test_more_resources_than_the_limit_are_not_described_at_once(world: World) -> None:
     world.service.describe_configs([(WEB, ("segment.ms",))] * TOPICS_PER_REQUEST_MAX)
 

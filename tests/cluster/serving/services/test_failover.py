@@ -88,6 +88,7 @@ async def test_request_just_after_another_still_waits_for_news_of_the_leader():
     assert [await is_answered_at_once(follower) for _ in range(3)] == [False] * 3
 
 
+@pytest.mark.extended
 async def test_client_that_asks_all_the_time_is_mostly_answered_at_once():
     follower = Follower(image(OTHER))
     follower.lost_ago_s = 1

@@ -160,6 +160,7 @@ async def test_record_that_was_deleted_is_not_found(filled: World) -> None:
     assert await found(filled, START_MS) == (3, 10)
 
 
+@pytest.mark.extended
 async def test_empty_partition_has_no_record_at_any_time(filled: World) -> None:
     assert await found(filled, 0, of=EMPTY) == NOTHING
 
@@ -302,6 +303,7 @@ async def test_more_partitions_than_the_limit_are_an_invalid_request(filled: Wor
         await filled.offsets.delete_records([(one, Offset(1)) for one in named])
 
 
+@pytest.mark.extended
 async def test_as_many_partitions_as_the_limit_are_answered(filled: World) -> None:
     named = [TopicPartition("web", number) for number in range(PARTITIONS_PER_REQUEST_MAX)]
 
@@ -435,6 +437,7 @@ async def test_deletion_within_a_segment_leaves_no_files_to_remove(filled: World
     assert not filled.logs.retention.take_due_removals(now_ms=filled.clock.now_ms() + 10**9)
 
 
+@pytest.mark.extended
 async def test_lookup_that_waits_for_a_stalled_disk_fails(filled: World) -> None:
     busy = BusyReaders(filled.readers)
     finding = asyncio.create_task(find(filled, START_MS))

@@ -339,6 +339,7 @@ async def test_partition_named_twice_is_refused(world: World) -> None:
     assert (world.log_end("web", 0), world.log_end("web", 1)) == (0, 0)
 
 
+@pytest.mark.extended
 async def test_too_many_partitions_are_refused(world: World) -> None:
     with pytest.raises(InvalidRequestError, match=str(PARTITIONS_PER_REQUEST_MAX)):
         world.begin(*(("web", n, b"") for n in range(PARTITIONS_PER_REQUEST_MAX + 1)))
@@ -445,6 +446,7 @@ async def test_batch_that_cannot_be_decompressed_is_rejected_permanently(
     assert error_of(result) is InvalidRecordError
 
 
+@pytest.mark.extended
 async def test_batch_that_expands_too_far_is_rejected_permanently(world: World) -> None:
     await world.create_topic("table", cleanup_policy="compact")
     header = RecordBatch.at(batch(b"a" * 1000, codec=Codec.GZIP)).header
@@ -469,6 +471,7 @@ async def test_compacted_topic_deletes_nothing_by_age(world: World) -> None:
     assert world.partition("table").settings.log.retention_ms == -1
 
 
+@pytest.mark.extended
 async def test_recompressing_does_not_hide_a_wrong_checksum(world: World) -> None:
     await world.create_topic("packed", compression_type="zstd")
 

@@ -222,6 +222,7 @@ def test_order_holds_whatever_brokers_reject_and_forget(seed):
             next_sequence, is_known = sequence + 1, True
 
 
+@pytest.mark.extended
 def test_rejections_stay_within_their_share_of_the_memory():
     budget = replace(memory_budget(), limit_bytes=32 << 20)
     rejected, error = RejectedBatches(budget.rejected_batches), StorageError()

@@ -183,6 +183,7 @@ async def test_validating_refuses_what_creating_refuses(world: World) -> None:
     assert codes(await world.create("?", validate_only=True)) == ["INVALID_TOPIC_EXCEPTION"]
 
 
+@pytest.mark.extended
 async def test_as_many_topics_as_the_limit_are_created_at_once(world: World) -> None:
     names = [f"t{number}" for number in range(TOPICS_PER_REQUEST_MAX)]
 
@@ -419,6 +420,7 @@ async def test_more_topics_than_the_limit_do_not_grow_at_once(world: World) -> N
         await world.grow(*((f"t{number}", 5) for number in range(TOPICS_PER_REQUEST_MAX + 1)))
 
 
+@pytest.mark.extended
 async def test_partitions_that_are_there_already_do_not_count_towards_the_limit(
     world: World,
 ) -> None:

@@ -114,6 +114,7 @@ def test_a_failure_is_classified_and_shows_no_secret(bucket, scheme, failure, ki
         assert SECRET not in shown(raised)
 
 
+@pytest.mark.extended
 def test_an_overloaded_store_is_retried_only_briefly(bucket):
     bucket.failure = (503, "SlowDown")
     with pytest.raises(StoreUnavailableError, match="HTTP 503 SlowDown"):
@@ -144,11 +145,13 @@ def test_the_urls_endpoint_overrides_the_environments(bucket, monkeypatch):
     closed.release()
 
 
+@pytest.mark.extended
 def test_https_to_a_plain_server_is_explained(bucket):
     with pytest.raises(StoreRejectedError, match="does not use TLS"):
         open_blocking_store(bucket.url().replace("http:", "https:")).check()
 
 
+@pytest.mark.extended
 def test_a_private_ca_is_trusted_only_if_it_is_named(bucket, tmp_path, monkeypatch):
     make_certificates(tmp_path, brokers=1, hosts=(), clients=(), days=1)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -188,11 +191,13 @@ def run(program, *arguments):
     return subprocess.run(command, capture_output=True, text=True, timeout=50, check=False)
 
 
+@pytest.mark.extended
 def test_without_the_extra_the_error_has_the_command_that_installs_it(bucket):
     ended = run("sys.modules['obstore'] = None; opened(sys.argv[1])", bucket.url())
     assert "pip install '.[buckets]'" in ended.stderr
 
 
+@pytest.mark.extended
 def test_a_fork_works_before_the_first_request_and_fails_at_once_after_it(bucket):
     program = """
 store = opened(sys.argv[1])

@@ -85,6 +85,7 @@ def object_lock(request):
     return is_rejected and (400, "InvalidRequest", "Object Lock requires Content-MD5")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("scheme", RESPONSES)
 def test_each_response_has_its_cause_and_kind(bucket, scheme):
     store = open_blocking_store(bucket.url(scheme=scheme))
@@ -118,6 +119,7 @@ def test_a_denied_object_does_not_keep_others_from_being_deleted(bucket, scheme)
     assert list(bucket.objects) == ["b"]
 
 
+@pytest.mark.extended
 def test_deleting_gives_up_if_every_object_is_denied(bucket):
     bucket.rule = failing("POST", 403, "AccessDenied")
     with pytest.raises(OBJECT):

@@ -32,6 +32,7 @@ async def names(store, directory=""):
     return [each.name for each in await store.list(directory)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("size", [0, 1, 15 << 20])
 async def test_get_returns_what_was_put(store, size):
     content = random.Random(size).randbytes(size)

@@ -4,6 +4,7 @@ import io
 import json
 
 import fastavro
+import pytest
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 
 from ottla.common.schemas.model import SchemaType
@@ -28,6 +29,7 @@ def with_record_names(schema, content):
     return fastavro.schemaless_reader(io.BytesIO(content[5:]), schema, return_record_name=True)
 
 
+@pytest.mark.extended
 async def test_classes_dictionaries_and_json_agree_with_confluent_in_both_directions():
     async def check(chance):
         topic, schemas = Topic(), AvroSchemas(chance)
@@ -67,6 +69,7 @@ def _records(datum):
     return list(map(_records, datum)) if isinstance(datum, list) else plain(datum)
 
 
+@pytest.mark.extended
 async def test_class_of_a_compatible_version_reads_old_records_like_fastavro():
     async def check(chance):
         topic, schemas = Topic(), AvroSchemas(chance)

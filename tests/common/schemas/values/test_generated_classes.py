@@ -74,6 +74,7 @@ def through_confluent(topic):
     return lambda content: serialize(deserialize(content, CONTEXT), CONTEXT)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("schema", "library"), [(None, None), ("avro", through_fastavro), ("json", through_confluent)]
 )

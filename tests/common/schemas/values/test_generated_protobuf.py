@@ -1,5 +1,6 @@
 """On generated Protobuf files, Ottla agrees with confluent-kafka and the ``protobuf`` package."""
 
+import pytest
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from google.protobuf.json_format import Parse
 
@@ -16,6 +17,7 @@ from tests.common.schemas.values.topic import (
 )
 
 
+@pytest.mark.extended
 async def test_classes_dictionaries_and_json_agree_with_confluent_in_both_directions():
     async def check(chance):
         topic, schemas = Topic(), ProtobufSchemas(chance)
@@ -42,6 +44,7 @@ async def test_classes_dictionaries_and_json_agree_with_confluent_in_both_direct
     await for_each_seed(check)
 
 
+@pytest.mark.extended
 async def test_class_of_a_compatible_version_reads_old_records_like_protobuf():
     async def check(chance):
         topic, schemas = Topic(), ProtobufSchemas(chance)

@@ -208,6 +208,7 @@ async def test_json_input_is_rounded_to_its_declared_precision(field):
     assert (await json_encoder(schema, "value")).encode(text)[5:] == b"\2"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("given", "plain", "annotation", "avro", "protobuf"),
     [
@@ -270,6 +271,7 @@ def test_unsupported_value_is_reported_with_its_field():
         to_bytes("value", {"count": np.int64(1), "rows": [pd.DataFrame()]}, None)
 
 
+@pytest.mark.extended
 def test_sending_imports_neither_numpy_nor_pandas():
     program = (
         "import sys; from ottla.client.serialization import to_bytes;"

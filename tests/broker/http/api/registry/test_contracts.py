@@ -41,6 +41,7 @@ async def test_key_keeps_its_bytes_after_its_class_has_changed(api, kind, is_ext
     assert len({each.key for each in await stored(api, topic, 3)}) == 1
 
 
+@pytest.mark.extended
 async def test_key_with_a_field_that_the_kept_schema_lacks_is_rejected(api):
     topic = unique()
     await send(api, topic, key=Key(1, "a"), key_schema="avro")

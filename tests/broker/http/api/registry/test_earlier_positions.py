@@ -63,6 +63,7 @@ async def nested(api, schema_id):
     return [one.name for one in file.message_type[0].nested_type]
 
 
+@pytest.mark.extended
 async def test_every_spelling_finds_the_earlier_id_which_new_subjects_do_not_share():
     async with served(kind=UpgradedBroker) as api:
         earlier = await api.register("old", body(TEXT))

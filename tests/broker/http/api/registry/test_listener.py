@@ -91,6 +91,7 @@ async def test_taken_port_is_replaced_only_if_it_was_not_chosen():
     assert found.port not in (0, taken.port)
 
 
+@pytest.mark.extended
 async def test_clients_find_the_registry_and_its_schemas_after_a_restart():
     disk = SlowDisk(seed=0)
     async with served(disk=disk) as api:
