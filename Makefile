@@ -106,7 +106,7 @@ test: $(READY)       ## the test suite, real processes included; under three min
 	  --slowest 20 -m "not (extended or slow or smoke or faults or upgrade)"
 
 .PHONY: extended
-extended: $(READY)   ## the further cases that `make test` has no time for; four minutes on two cores
+extended: $(READY)   ## the further cases that `make test` has no time for; three minutes on two cores
 	@$(PYTEST) $(PLUGINS) -n 4 --shards --slowest 20 -m "extended and not (slow or faults)" $(IN_TESTS)
 
 smoke: $(READY)      ## one test with real processes and faults per guarantee, and quick tests of the integrations

@@ -60,7 +60,7 @@ GATE: Final = Part("gate", 5, ".ci/run")
 
 RELEASE: Final = (
     GATE,
-    Part("extended", 5, "make extended"),
+    Part("extended", 3, "make extended"),
     Part("faults", 40, "make faults"),
     Part("upgrade", 8, "make upgrade"),
     Part("chaos", 8, "make chaos ROUNDS=8 ON=containers"),

@@ -17,7 +17,6 @@ pytestmark = pytest.mark.timeout(300)
 KINDS = (*FAULTS, *LOOK_ALIKES)
 
 
-@pytest.mark.extended
 def test_without_demotion_one_slow_disk_slows_writes():
     violation = run_seed(1, PLANTED_FAULTS["no-demotion"].profile).violation
 
@@ -54,7 +53,6 @@ def test_wrong_demotion_is_noticed(degraded, marked, invariant):
         demotions.image_changed(image, demoted(image, *marked))
 
 
-@pytest.mark.extended
 def test_demotion_that_leaves_one_in_sync_is_noticed():
     metadata, demotions = cluster(1, 2), Demotions()
     before = metadata.machine.image

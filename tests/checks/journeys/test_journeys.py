@@ -46,7 +46,6 @@ def test_answer_is_that_of_the_original(judge, way_in, way_out):
     assert {each.verdict for each in journeys} == {RIGHT}, "\n".join(map(str, journeys))
 
 
-@pytest.mark.extended
 @pytest.mark.integration
 def test_extra_record_is_a_difference_and_a_missing_topic_a_refusal(site, judge):
     number = len(ENTRANCES) + 1
