@@ -10,4 +10,8 @@ Read in this order:
 * ``client``, ``cli`` and ``tools``: what users call. ARCHITECTURE.md has the whole tree.
 """
 
+from ottla.common import compiled
+
 __version__ = "0.8.0"
+
+compiled.install()

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from benchmarks.interfaces import commands, features, records
 from benchmarks.interfaces.site import Site
 
-RELEASE: Final = "f0f082cb"
-"""Ottla 0.7.0, which the goals refer to."""
+RELEASE: Final = "c9e2d78f"
+"""Ottla 0.8.0, which the goals refer to."""
 OTTLA, BASE, KAFKA, ETCD = SYSTEMS = ("ottla", "base", "kafka", "etcd")
 NO_WORSE: Final = 0.95
 """The goal against the base, unless a row has a higher one."""

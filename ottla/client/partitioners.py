@@ -14,8 +14,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from ottla.common.record.key_hash import (
-    KEY_BYTES_REMEMBERED_MAX,
-    KEYS_REMEMBERED,
     crc32_partition,
     murmur2,
     partition_for_key,
@@ -23,8 +21,6 @@ from ottla.common.record.key_hash import (
 from ottla.model.contract import CRC32, MURMUR2
 
 __all__ = [
-    "KEYS_REMEMBERED",
-    "KEY_BYTES_REMEMBERED_MAX",
     "PARTITIONERS",
     "Partitioner",
     "crc32_partitioner",

@@ -20,7 +20,8 @@ from ottla.client.result_records import (
     expiry_ms_of,
 )
 from ottla.client.results import ResultStore
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import ConflictError, UnknownTopicOrPartitionError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB

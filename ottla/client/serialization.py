@@ -15,7 +15,6 @@ from types import NoneType, UnionType
 from typing import Any, Final, Union, get_args, get_origin
 
 from ottla.client.settings import Deserializer, Serializer
-from ottla.common.record.builder import Headers
 from ottla.common.schemas.codec import shapes
 from ottla.common.schemas.codec.base import SchemaMismatchError
 from ottla.common.schemas.codec.json_values import json_reader, unsupported_field, write_json
@@ -188,29 +187,6 @@ def _bare_reader(shape: shapes.Shape) -> Deserializer | None:
         convert = shapes.from_plain(shape.annotation)
         return lambda content: convert(content.decode())
     return None
-
-
-def checked_headers(headers: object) -> Headers:
-    """Return headers as the builder takes them; :exc:`TypeError` if they are anything else.
-
-    A mistake found later, when the batch is built, would fail the whole batch.
-    """
-    if isinstance(headers, Mapping):
-        headers = headers.items()
-    if not isinstance(headers, Iterable) or isinstance(headers, str | bytes):
-        raise TypeError(f"headers are {type(headers).__name__}; pass pairs of a name and a value")
-    checked = []
-    for pair in headers:
-        if isinstance(pair, str):
-            raise TypeError(f"header {pair!r} has no value; pass pairs of a name and a value")
-        name, content = pair
-        if not isinstance(name, str) or not isinstance(content, bytes | str | None):
-            raise TypeError(
-                f"header {name!r} is {type(content).__name__}; a header's name must be str, and "
-                "its value bytes, str or None"
-            )
-        checked.append((name, content.encode() if isinstance(content, str) else content))
-    return checked
 
 
 def check_timestamp(timestamp_ms: object) -> None:

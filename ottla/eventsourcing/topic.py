@@ -20,7 +20,8 @@ from ottla.client.errors import ClientClosedError
 from ottla.client.routing import leaders_in
 from ottla.client.sockets.local_client import LocalClient
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model import errors
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB, MIB

@@ -21,7 +21,7 @@ from ottla.client.errors import DeserializationError
 from ottla.client.schemas.errors import NoSchemaRegistryError, SchemaNotFoundError
 from ottla.common.record import tabular
 from ottla.common.record.builder import Headers
-from ottla.common.record.records import read_headers
+from ottla.common.record.reader import read_headers
 from ottla.common.record.tabular import DELETED, ERROR, HEADERS, KEY, OFFSET, RAW_VALUE, VALUE
 from ottla.common.schemas.codec.base import SchemaMismatchError
 from ottla.common.schemas.codec.framing import ID_HEADERS, Part, SchemaId, frame_of, looks_like_json

@@ -27,7 +27,8 @@ from math import inf
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.erasures import ReachKind
 from ottla.model.ids import Offset, TopicPartition

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from ottla.common.erasing.job_errors import value_without_errors
 from ottla.common.record.batch import RecordBatch, with_header
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import BrokerId, LeaderEpoch, Offset, TopicPartition
 from ottla.model.image import PartitionImage
 from ottla.model.replacing import replace

@@ -11,7 +11,7 @@ from math import inf
 from typing import Final
 
 from ottla.common.record.batch import RecordBatch, TimestampType
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import BrokerId, Offset
 from ottla.model.image import ClusterImage
 from ottla.model.queues import KEEP_UNFINISHED

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.coordinator.requests import FetchOffsets
 from ottla.model.ids import BrokerId, Offset, TopicPartition
 from ottla.model.replacing import replace

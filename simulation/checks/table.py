@@ -6,7 +6,8 @@ Replicas compact at different times, so their bytes differ. Their tables must no
 from collections.abc import Iterable
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.record.transaction_markers import read_marker
 
 

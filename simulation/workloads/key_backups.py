@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.tools.backup.capture import Capture
 from simulation.checks.checker import committed_values
 from simulation.checks.key_history import Entry

@@ -17,7 +17,7 @@ from typing import Final
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.record.batch import RecordBatch, split_batches, with_header
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.archive import ClusterArchive
 from ottla.model.archive_repair import ArchiveCheck, ArchiveFault, ArchiveReport

@@ -23,7 +23,7 @@ from typing import Final
 
 from ottla.common.config.topic_settings import MIRROR_SOURCE_ID
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.controller.requests import AlterTopicConfigs, NewTopic, Request
 from ottla.model.ids import Offset, TopicPartition
 from ottla.tools.backup.capture import Capture

@@ -17,7 +17,8 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.values import NewTopic
 from ottla.common.config.topic_settings import replaced_ids
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.controller.requests import DeleteTopics
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicId, TopicPartition

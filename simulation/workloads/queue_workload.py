@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
 from ottla.model.administration import ConfigChange
 from ottla.model.ids import Offset, TopicPartition

@@ -15,7 +15,8 @@ from typing import Final
 from ottla.common.record import schedule_headers
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.key_hash import partition_for_key
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.controller.requests import NewTopic, Request
 from ottla.model.errors import RetriableError
 from ottla.model.ids import Offset, TopicPartition

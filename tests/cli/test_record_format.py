@@ -5,7 +5,8 @@ import json
 import pytest
 
 from ottla.cli.arguments import unescape
-from ottla.cli.records.format import format_writer, json_writer, values_writer
+from ottla.cli.records.format import format_writer, values_writer
+from ottla.cli.records.json_output import json_writer
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.common.record.batch import TimestampType
 
@@ -73,11 +74,11 @@ def test_values_alone_are_what_the_format_of_values_writes() -> None:
 
 def test_no_records_are_no_bytes() -> None:
     assert values_writer([]) == b""
-    assert json_writer([]) == b""
+    assert json_writer([], {}) == b""
 
 
 def test_json_is_one_object_a_line() -> None:
-    lines = json_writer([record(b"a\nb"), record(None)]).splitlines()
+    lines = json_writer([record(b"a\nb"), record(None)], {}).splitlines()
 
     assert [json.loads(line)["value"] for line in lines] == ["a\nb", None]
 

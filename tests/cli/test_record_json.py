@@ -6,7 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.cli.records.record_json import decode_record, encode_record
+from ottla.cli.records.json_output import json_writer
+from ottla.cli.records.record_json import decode_record
+from ottla.client import ConsumerRecord
+from ottla.common.record.batch import TimestampType
 
 content = st.none() | st.binary(max_size=40)
 
@@ -21,7 +24,8 @@ def encode(**changes: object) -> str:
         "value": b"v",
         "headers": (),
     }
-    return encode_record(**(fields | changes))  # type: ignore[arg-type]  # one dict for all types
+    record = ConsumerRecord(timestamp_type=TimestampType.CREATE_TIME, **(fields | changes))
+    return json_writer([record], {}).decode().removesuffix("\n")
 
 
 @pytest.mark.extended

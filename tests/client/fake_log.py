@@ -9,7 +9,8 @@ from ottla.common.record.batch import (
     restamped,
     split_batches,
 )
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.errors import (
     CorruptMessageError,

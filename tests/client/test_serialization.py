@@ -13,7 +13,8 @@ import msgspec
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.client.serialization import checked_headers, deserializer_for, key_bytes, to_bytes
+from ottla.client.headers import checked_headers
+from ottla.client.serialization import deserializer_for, key_bytes, to_bytes
 from ottla.model.errors import InvalidConfigError
 
 

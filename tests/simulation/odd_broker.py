@@ -16,7 +16,7 @@ from ottla.common.config.brokers.settings import SETTINGS
 from ottla.common.record import schedule_headers
 from ottla.common.record.batch import split_batches
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.controller.raft.settings import RaftSettings
 from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, FetchOffsets
 from ottla.coordinator.share.requests import ShareHeartbeat

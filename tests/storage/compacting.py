@@ -6,7 +6,7 @@ from contextlib import suppress
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset
 from ottla.storage.compaction.compaction import Compaction

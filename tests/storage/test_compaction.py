@@ -8,7 +8,7 @@ import pytest
 
 from ottla.common.record.batch import split_batches, with_header
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.open_files import OpenFiles
 from ottla.model.errors import TransientStorageError
 from ottla.model.ids import Offset

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import Offset
 from ottla.storage.log_config import CompactionConfig
 from simulation.machines.disk import SimulatedCrash, SimulatedDisk

@@ -8,7 +8,7 @@ import pytest
 
 from ottla.common.record.batch import split_batches
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicId, TopicPartition
 from ottla.storage.directory.log_manager import LogManager
 from ottla.storage.log.log import PartitionLog

@@ -14,7 +14,7 @@ from ottla.common.record.batch import (
 )
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import LeaderEpoch, Offset, TopicPartition
 from ottla.model.replacing import replace
 from ottla.storage.dump.contents import dump

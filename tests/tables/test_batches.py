@@ -8,7 +8,7 @@ import pytest
 from ottla.common.record.batch import RecordBatch, restamped, with_header, with_log_append_time
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records, read_headers
+from ottla.common.record.reader import iterate_records, read_headers
 from ottla.common.record.rewriting import gap
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.limits import MIB

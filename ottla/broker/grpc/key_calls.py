@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from itertools import islice
 
-from ottla.broker.grpc.publish import records_in
+from ottla.broker.grpc.record_messages import records_in
 from ottla.cluster.api.keys import HistoryRange, KeyAppend, KeysService, KeyStates, KeyTopic
 from ottla.common.grpc.keys import offset_in, version_message
 from ottla.common.record.records import Record

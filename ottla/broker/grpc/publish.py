@@ -7,23 +7,21 @@ the requests that it has submitted, and reads no more.
 
 import asyncio
 import time
-from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from ottla.broker.grpc.calls import StreamCall
+from ottla.broker.grpc.record_messages import published_records, records_in
 from ottla.cluster.api.publish import (
-    PUBLISH_HEADERS_MAX,
     Publication,
     Published,
     PublishService,
     PublishStream,
-    RecordToPublish,
 )
 from ottla.common.grpc.streams import next_request
 from ottla.common.runtime.futures import may_go_unretrieved
-from ottla.common.runtime.scheduler import Work, give_way, start_scheduled
+from ottla.common.runtime.scheduler import Work, start_scheduled
 from ottla.common.schemas.codec.framing import Part
-from ottla.v1 import pubsub_pb2, types_pb2
+from ottla.v1 import pubsub_pb2
 
 if TYPE_CHECKING:
     from ottla.common.grpc.errors import Context
@@ -35,9 +33,6 @@ UNSENT_RESPONSES_MAX: Final = 1_000
 UNSENT_POSITIONS_MAX: Final = 20_000
 """A stream reads no more while this many responses wait, or they have this many records."""
 
-_POSITIONS_PER_STEP: Final = 500
-"""Encoded between two looks at the time."""
-
 _JSON_PARTS: Final[dict[tuple[bool, bool], tuple[Part, ...]]] = {
     (True, True): ("key", "value"),
     (True, False): ("key",),
@@ -46,11 +41,9 @@ _JSON_PARTS: Final[dict[tuple[bool, bool], tuple[Part, ...]]] = {
 }
 
 
-async def publish(
-    service: PublishService, request: pubsub_pb2.PublishRequest
-) -> pubsub_pb2.PublishResponse:
-    """Serve one request."""
-    return await _response(await service.publish(_publication(request)), request.sequence)
+async def publish(service: PublishService, request: pubsub_pb2.PublishRequest) -> bytes:
+    """Serve one request, and return the encoded response."""
+    return _response(await service.publish(_publication(request)), request.sequence)
 
 
 class PublishCall:
@@ -99,7 +92,7 @@ class PublishCall:
         while (submitted := await self._submitted.get()) is not None:
             committed, sequence, arrived_s = submitted
             published = await committed
-            await self._context.write(await _response(published, sequence))
+            await self._context.write(_response(published, sequence))
             self._call.answered(time.perf_counter() - arrived_s)
             self._unsent_positions -= len(published.positions)
             self._responded.set()
@@ -121,34 +114,8 @@ def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
     )
 
 
-def records_in(records: Iterable[types_pb2.Record]) -> Iterator[RecordToPublish]:
-    """Convert the records of a request, one at a time."""
-    for record in records:
-        key, value, headers = record.key, record.value, record.headers
-        yield RecordToPublish(
-            key if key or record.HasField("key") else None,
-            value if value or record.HasField("value") else None,
-            # One more than the limit is enough for the service to reject the record.
-            [_header(each) for each in headers[: PUBLISH_HEADERS_MAX + 1]] if headers else (),
-            record.timestamp_ms if record.HasField("timestamp_ms") else None,
-        )
-
-
-def _header(header: types_pb2.Header) -> tuple[str, bytes | None]:
-    value = header.value
-    return header.key, value if value or header.HasField("value") else None
-
-
-async def _response(published: Published, sequence: int) -> pubsub_pb2.PublishResponse:
-    response = pubsub_pb2.PublishResponse(
+def _response(published: Published, sequence: int) -> bytes:
+    rest = pubsub_pb2.PublishResponse(
         sequence=sequence, partition_count=published.partition_count, duplicate=published.is_repeat
     )
-    add, positions = response.records.add, published.positions
-    for start in range(0, len(positions), _POSITIONS_PER_STEP):
-        if start:
-            await give_way(Work.WRITE)
-        for partition, offset in positions[start : start + _POSITIONS_PER_STEP]:
-            position = add()  # Keyword arguments would take longer.
-            position.partition = partition
-            position.offset = offset
-    return response
+    return published_records(published.positions) + rest.SerializeToString()

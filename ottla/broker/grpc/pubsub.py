@@ -20,9 +20,9 @@ class PubSubServicer(pubsub_pb2_grpc.PubSubServicer):
         self._services = services
         self._calls = calls
 
-    async def Publish(
+    async def Publish(  # type: ignore[override]  # the response is encoded already
         self, request: pubsub_pb2.PublishRequest, context: Context
-    ) -> pubsub_pb2.PublishResponse:
+    ) -> bytes:
         async with self._calls.call("Publish", context):
             return await publish(self._publish, request)
 

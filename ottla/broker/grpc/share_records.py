@@ -7,7 +7,8 @@ from ottla.broker.grpc.structured import message_bytes
 from ottla.cluster.api.share import PartitionAcquired
 from ottla.common.grpc.errors import to_message
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import DECODED_RECORD_BYTES_MAX, MIB

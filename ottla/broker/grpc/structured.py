@@ -15,7 +15,8 @@ from ottla.cluster.api.services import PartitionFetched
 from ottla.common.record.batch import iterate_batches
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.runtime.decoding import STEP_BYTES, Pause
 from ottla.model.errors import (
     CorruptMessageError,

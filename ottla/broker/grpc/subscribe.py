@@ -6,8 +6,9 @@ the leaders. With a group, closing the client's side ends the call once all outc
 
 import asyncio
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
+from ottla.broker.grpc.record_messages import received_records
 from ottla.broker.grpc.slow_readers import start_sending
 from ottla.cluster.api.access import CLIENT_ID
 from ottla.cluster.api.gate import StreamEnd
@@ -30,9 +31,6 @@ from ottla.v1 import pubsub_pb2 as pb
 
 if TYPE_CHECKING:
     from ottla.common.grpc.errors import Context
-
-
-_RECORDS_PER_PIECE: Final = 32
 
 
 async def serve_subscribe(
@@ -115,38 +113,12 @@ async def _write(subscription: Subscription, context: Context, reservation: Rese
 
 def _response(delivery: Delivery) -> Iterator[bytes]:
     """Yield the pieces of a response: concatenated protobuf messages are read as one."""
-    response = pb.SubscribeResponse(
+    yield pb.SubscribeResponse(
         position=delivery.position, ack_id=delivery.ack_id, expired_ack_ids=delivery.expired_ack_ids
-    )
+    ).SerializeToString()
     ack_ids = iter(delivery.ack_ids()) if delivery.subscription_id else None
     for part in delivery.parts:
-        partition, delivery_count = part.partition, part.delivery_count
-        for start in range(0, len(part.records), _RECORDS_PER_PIECE):
-            add = response.records.add
-            for offset, timestamp_ms, key, value, headers in part.records[
-                start : start + _RECORDS_PER_PIECE
-            ]:
-                record = add()  # Keyword arguments would take a third longer.
-                record.partition = partition
-                record.offset = offset
-                record.timestamp_ms = timestamp_ms
-                if key is not None:
-                    record.key = key
-                if value is not None:
-                    record.value = value
-                if headers:
-                    add_header = record.headers.add
-                    for name, header_value in headers:
-                        header = add_header()
-                        header.key = name
-                        if header_value is not None:
-                            header.value = header_value
-                if ack_ids is not None:
-                    record.ack_id = next(ack_ids)
-                    record.delivery_count = delivery_count
-            yield response.SerializeToString()
-            response = pb.SubscribeResponse()
-    yield response.SerializeToString()
+        yield received_records(part.records, part.partition, part.delivery_count, ack_ids)
 
 
 async def _first_to_end(tasks: list[asyncio.Task[None]], end: StreamEnd) -> asyncio.Task[None]:

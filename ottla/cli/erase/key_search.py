@@ -9,7 +9,8 @@ from ottla.cli.erase.key_forms import Spelling, is_searchable, stored_spellings,
 from ottla.cli.failure import CommandError
 from ottla.client.schemas.decoder import RecordDecoder
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import Record, iterate_records, record_bytes
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record, record_bytes
 from ottla.common.schemas.codec.framing import frame_of
 from ottla.model.wording import counted, named, plural
 

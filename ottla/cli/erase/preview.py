@@ -23,7 +23,8 @@ from ottla.client.admin.values import TopicDescription
 from ottla.common.erasing.decoding import ContentDecoder, StoredSchemas
 from ottla.common.erasing.filter import Eraser
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.runtime.bounded_map import for_each
 from ottla.model.erasure_requests import ErasureRequest
 from ottla.model.erasures import Erasure, PartitionReach, TopicReach

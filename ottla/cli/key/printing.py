@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from ottla.cli.connection import Connection
 from ottla.cli.output import write_output
 from ottla.cli.records.decoding import Decoding
-from ottla.cli.records.format import Decodings, Template, json_writer
-from ottla.cli.records.record_json import encode_fields
+from ottla.cli.records.format import Decodings, Template
+from ottla.cli.records.json_output import encode_fields, json_writer
 from ottla.client import KeyRecord
 from ottla.client.consumer.record import ConsumerRecord
 from ottla.common.record.batch import TimestampType

@@ -14,7 +14,7 @@ from msgspec.structs import asdict
 
 from ottla.cli.failure import CommandError
 from ottla.cli.output import write_output
-from ottla.cli.records.record_json import encode_fields
+from ottla.cli.records.json_output import encode_fields
 from ottla.common.record.batch import BatchHeader
 from ottla.common.record.records import Record
 from ottla.common.runtime.logging import printable

@@ -13,7 +13,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.output import CELL_CHARACTERS_MAX, cell_of, print_json, print_table, printable, say
 from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.records.decoding import Decoding
-from ottla.cli.records.record_json import encode_fields
+from ottla.cli.records.json_output import encode_fields
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter, Resolution, pending_letters
 from ottla.client.admin.job_calls import task_call_of

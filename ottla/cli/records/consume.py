@@ -12,7 +12,8 @@ import click
 from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint, time_option
 from ottla.cli.connection import Connection, connection_options
 from ottla.cli.large_imports import without_collections
-from ottla.cli.records.format import Template, format_option, json_writer, values_writer
+from ottla.cli.records.format import Template, format_option, values_writer
+from ottla.cli.records.json_output import json_writer
 from ottla.cli.schema_registry import schema_registry_option
 from ottla.common.record.filters import RecordFilter
 

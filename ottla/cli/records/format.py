@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from ottla.cli.arguments import unescape
-from ottla.cli.records.record_json import encode_record
 from ottla.client.consumer.record import ConsumerRecord
 
 if TYPE_CHECKING:
@@ -67,24 +66,6 @@ def values_writer(records: Iterable[ConsumerRecord], decodings: Decodings = _NON
         values = [record.value or b"" for record in records]
     values.append(b"")
     return b"\n".join(values)
-
-
-def json_writer(records: Iterable[ConsumerRecord], decodings: Decodings = _NONE) -> bytes:
-    """Write records as :mod:`ottla.cli.records.record_json` has them."""
-    return "".join(
-        encode_record(
-            topic=record.topic,
-            partition=record.partition,
-            offset=record.offset,
-            timestamp_ms=record.timestamp_ms,
-            key=record.key,
-            value=record.value,
-            headers=record.headers,
-            decoded=decodings.get(record.offset),
-        )
-        + "\n"
-        for record in records
-    ).encode()
 
 
 class Template:

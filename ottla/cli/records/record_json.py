@@ -25,7 +25,7 @@ import base64
 import binascii
 import json
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
+from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
@@ -34,9 +34,6 @@ from ottla.common.record.builder import Headers
 from ottla.common.record.filters import is_same_json
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.wording import why_invalid
-
-if TYPE_CHECKING:
-    from ottla.client.schemas.decoder import DecodedRecord
 
 TIMESTAMP_MS_MAX: Final = 2**63 - 1
 PARTITION_MAX: Final = 2**31 - 1
@@ -48,7 +45,6 @@ _FIELDS: Final = frozenset({
 })  # fmt: skip
 _HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]
-_ENCODER: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
 _AS_IT_IS: Final = "omit --json to send each line as a value"
 
 
@@ -82,46 +78,6 @@ class _TextRecord(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _TEXT_RECORDS: Final = msgspec.json.Decoder(_TextRecord)
-
-
-def encode_record(
-    *,
-    topic: str,
-    partition: int,
-    offset: int,
-    timestamp_ms: int,
-    key: bytes | None,
-    value: bytes | None,
-    headers: Headers,
-    decoded: DecodedRecord | None = None,
-) -> str:
-    """Return the JSON of a record that was read."""
-    document: dict[str, object] = {
-        "topic": topic,
-        "partition": partition,
-        "offset": offset,
-        "timestamp_ms": timestamp_ms,
-        **encode_fields(key, value, headers),
-    }
-    text = _ENCODER.encode(document)
-    for name, part in (("key", decoded.key), ("value", decoded.value)) if decoded else ():
-        if part is not None and part.json is not None:
-            schema_id = json.dumps(part.schema_id, default=str)
-            # Inserted as text, so that numbers keep all their digits.
-            text = (
-                f'{text[:-1]}, "{name}_schema_id": {schema_id}, '
-                f'"{name}_decoded": {part.json.decode()}}}'
-            )
-    return text
-
-
-def encode_fields(key: bytes | None, value: bytes | None, headers: Headers) -> dict[str, object]:
-    """Return what JSON has for the content of a record."""
-    document: dict[str, object] = {}
-    _put(document, "key", key)
-    _put(document, "value", value)
-    document["headers"] = [_header(name, content) for name, content in headers]
-    return document
 
 
 def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecord | None:
@@ -222,20 +178,6 @@ def _document(line: bytes) -> dict[str, object]:
         raise ValueError(  # noqa: TRY004 -- the line is wrong, not a type
             f'is not a JSON object such as {{"key": "k", "value": "v"}}; {_AS_IT_IS}'
         )
-    return document
-
-
-def _put(document: dict[str, object], name: str, content: bytes | None) -> None:
-    try:
-        document[name] = None if content is None else content.decode()
-    except UnicodeDecodeError:
-        assert content is not None
-        document[f"{name}_base64"] = base64.b64encode(content).decode()
-
-
-def _header(name: str, content: bytes | None) -> dict[str, object]:
-    document: dict[str, object] = {"key": name}
-    _put(document, "value", content)
     return document
 
 

@@ -12,7 +12,8 @@ from ottla.client.admin.pieces import PIECE_BYTES_MAX, read_pieces
 from ottla.client.admin.session import session_of
 from ottla.client.admin.topics import TopicAdmin
 from ottla.client.backoff import Retries
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import ConcurrentTransactionsError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB

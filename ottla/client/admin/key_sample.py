@@ -3,7 +3,8 @@
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import read_pieces
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 
 
 async def recent_record(admin: Admin, topic: str) -> Record | None:

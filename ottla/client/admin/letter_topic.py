@@ -19,7 +19,8 @@ from ottla.client.admin.offset_sets import OffsetSet, Span
 from ottla.client.admin.pieces import PIECE_BYTES_MAX, read_pieces
 from ottla.client.admin.queue_creation import DEAD_LETTER_PREFIX, RESOLVED_SUFFIX, topic_exists
 from ottla.client.admin.share_groups import ShareGroupAdmin
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
 from ottla.model.ids import TopicPartition
 

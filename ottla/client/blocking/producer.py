@@ -15,6 +15,7 @@ from ottla.client import host_process
 from ottla.client.blocking.client import BlockingClient, connection_attempts
 from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
+from ottla.client.headers import checked_headers
 from ottla.client.loop_thread import LoopThread
 from ottla.client.producer import process_exit
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
@@ -23,7 +24,7 @@ from ottla.client.producer.delivery import RecordHandle, RecordMetadata, wait_fo
 from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
-from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, key_bytes
+from ottla.client.serialization import GivenHeaders, check_timestamp, key_bytes
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,

@@ -24,6 +24,7 @@ from ottla.client import forks, host_process
 from ottla.client.conforming import asks_for_schemas
 from ottla.client.contracts import KnownContract
 from ottla.client.errors import ClientClosedError, DeserializationError
+from ottla.client.headers import checked_headers
 from ottla.client.keys.arguments import checked_list, checked_offset, checked_timeout_s, in_requests
 from ottla.client.keys.session import KeysSession
 from ottla.client.keys.settings import KeysOptions, KeysSettings, UntypedKeysOptions
@@ -35,7 +36,6 @@ from ottla.client.serialization import (
     RAW_TYPES,
     GivenHeaders,
     QuotedKeyError,
-    checked_headers,
     deserializer_for,
     key_bytes,
 )

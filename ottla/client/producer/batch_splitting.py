@@ -16,7 +16,8 @@ from collections.abc import Sequence
 from ottla.client.producer.delivery import Appended, Parts, ProducerBatch, SplitOutcome
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import OttlaError, RefusedBatchError
 from ottla.model.limits import SEQUENCE_MAX
 

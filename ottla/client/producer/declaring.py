@@ -17,7 +17,8 @@ from uuid import UUID
 
 import msgspec
 
-from ottla.client.serialization import GivenHeaders, checked_headers, to_bytes
+from ottla.client.headers import checked_headers
+from ottla.client.serialization import GivenHeaders, to_bytes
 from ottla.client.settings import ProducerSettings
 from ottla.common.record.declared_types import TYPES_HEADER, Declared, types_header
 from ottla.common.record.shapes import TEXT

@@ -33,6 +33,7 @@ from typing import Any, Self, Unpack
 from ottla.client import forks
 from ottla.client.errors import BufferFullError, ClientClosedError, TopicNotLoadedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
+from ottla.client.headers import checked_headers
 from ottla.client.producer import process_exit
 from ottla.client.producer.accumulator import ProducerStatistics
 from ottla.client.producer.declaring import serialized
@@ -41,7 +42,7 @@ from ottla.client.producer.ledger import Ledger
 from ottla.client.producer.scheduling import Delay, DueTime, Later, ScheduleId, send_cancellation
 from ottla.client.producer.session import ProducerSession
 from ottla.client.producer.transactions import TransactionManager
-from ottla.client.serialization import GivenHeaders, check_timestamp, checked_headers, key_bytes
+from ottla.client.serialization import GivenHeaders, check_timestamp, key_bytes
 from ottla.client.settings import (
     BOOTSTRAP_DEFAULT,
     ProducerOptions,

@@ -28,7 +28,7 @@ from ottla.client.worker.delivery import (
     released,
 )
 from ottla.common.record.batch import RecordBatch, crc_matches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
 from ottla.model.ids import TopicPartition
 from ottla.v1 import share_groups_pb2

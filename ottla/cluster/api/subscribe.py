@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from msgspec import Struct
 
-from ottla.common.record.records import Record
+from ottla.common.record.packed import PackedRecords
 from ottla.common.record.subscription_ids import (
     GroupPosition,
     ack_id_of,
@@ -80,7 +80,7 @@ class DeliveredRecords(Struct, frozen=True, gc=False):
     """Records of one partition, in the order of their offsets."""
 
     partition: int
-    records: Sequence[Record]
+    records: PackedRecords
     delivery_count: int = 0
     """In a queue, 1 for the first attempt; otherwise 0."""
 
@@ -128,11 +128,11 @@ class Delivery(Struct, frozen=True, kw_only=True):
             return
         topic_tag, offsets, leader_epochs = decode_position(self.position)
         for part in reversed(self.parts):
-            offsets[part.partition] = part.records[0].offset
+            offsets[part.partition] = part.records.offset_at(0)
         varints, epochs = list(map(encode, offsets)), encode_epochs(leader_epochs)
         for part in self.parts:
-            for record in part.records:
-                varints[part.partition] = encode(record.offset + 1)
+            for offset in part.records.list_offsets():
+                varints[part.partition] = encode(offset + 1)
                 yield join_offsets(topic_tag, varints, epochs)
 
 

@@ -7,12 +7,10 @@ has no salt. So one look-up rules out nearly all other keys, however many erasur
 from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Final
-from zlib import crc32
 
-from ottla.common.record.keys import stand_in
+from ottla.common.record.keys import hint_of
 from ottla.model.erasures import DIGEST_BYTES, IDENTITY_DIGEST_BYTES
 
-HINT_MASK: Final = 0xFFFF
 _HINT_BYTES: Final = 2
 
 
@@ -30,11 +28,6 @@ def digest_of(content: bytes, salt: bytes) -> bytes:
 def identity_digest_of(identity: bytes, salt: bytes) -> bytes:
     """Return the digest of a key's identity. It has no hint, so that more fit into an erasure."""
     return blake2b(identity, digest_size=IDENTITY_DIGEST_BYTES, key=salt).digest()
-
-
-def hint_of(content: bytes) -> int:
-    """Return the hint of a key or fingerprint."""
-    return crc32(stand_in(content)) & HINT_MASK
 
 
 def hint_in(digest: bytes) -> int:

@@ -15,12 +15,10 @@ filter has met all selected keys, a search for their bytes replaces the scan of 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from itertools import accumulate, compress, count, pairwise, repeat
-from operator import and_
+from itertools import accumulate, pairwise
 from typing import Final
-from zlib import crc32
 
-from ottla.common.erasing.digests import HINT_MASK, digest_of, hint_of
+from ottla.common.erasing.digests import digest_of
 from ottla.common.erasing.guessed_origins import guess_origins
 from ottla.common.erasing.job_errors import HasJobs, batch_without_errors
 from ottla.common.erasing.origins import Decode, Origin, fingerprints_of, origins_in
@@ -28,11 +26,12 @@ from ottla.common.erasing.rules import Rule, rules_of
 from ottla.common.erasing.selectors import SelectorIndex
 from ottla.common.record.batch import BatchHeader, RecordBatch, iterate_batches
 from ottla.common.record.compression import Buffer
-from ottla.common.record.keys import KEY_BYTES_MAX, record_ends, scan_keys
-from ottla.common.record.records import Record, iterate_records, record_bytes, record_in
+from ottla.common.record.editing import with_value
+from ottla.common.record.keys import hint_of, record_ends, records_with_hints
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record, record_bytes
 from ottla.common.record.rewriting import with_records, without_records
 from ottla.common.record.scheduled_records import Payload, payload_of
-from ottla.common.record.varint import encode, read_varint, read_varlong
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, ReachKind
 from ottla.model.errors import CorruptMessageError, InvalidRecordError
@@ -41,7 +40,6 @@ from ottla.model.replacing import replace
 
 _SEARCHED_KEYS_MAX: Final = 8
 """For more keys, one scan is quicker than a search for each."""
-_NO_VALUE_OR_HEADERS: Final = b"\x01\x00"
 _UNREADABLE: Final = (CorruptMessageError, InvalidRecordError)
 
 
@@ -193,21 +191,13 @@ class Eraser:
                 return None
         if not (self._unmet or any(key in records for key in self._met)):
             return []
-        scan = scan_keys(records, header.record_count, last_offset_delta=header.last_offset_delta)
-        keys = [key or b"" for key in scan.keys]
-        hints = map(and_, map(crc32, keys), repeat(HINT_MASK))
-        starts = (0, *scan.ends)
+        hinted = records_with_hints(header, records, self._by_hint)
         return [
-            (number, record_in(header, records[starts[number] : starts[number + 1]]))
-            for number in compress(count(), map(self._by_hint.__contains__, hints))
-            if self._is_selected(keys[number])
+            (number, record) for number, record in hinted if self._is_selected(record.key or b"")
         ]
 
     def _is_selected(self, key: bytes) -> bool:
-        """A scan has only a stand-in for a long key, so that one may be selected."""
-        return len(key) > KEY_BYTES_MAX or any(
-            rule.selector.has(key) for rule in self._by_hint[hint_of(key)]
-        )
+        return any(rule.selector.has(key) for rule in self._by_hint[hint_of(key)])
 
     def _meet(self, key: bytes | None) -> None:
         if key is not None and self._searches and self._unmet:
@@ -243,23 +233,13 @@ def _without(batch: RecordBatch, erased: dict[int, tuple[Record, bool]]) -> Reco
     records = record_bytes(batch)
     kept: list[bytes] = []
     start = 0
-    for number, end in enumerate(record_ends(records, batch.header.record_count)):
+    for number, end in enumerate(record_ends(batch.header, records)):
         if number not in erased:
             kept.append(records[start:end])
         elif erased[number][1]:
-            kept.append(_tombstone(records, start))
+            kept.append(with_value(records, start, None))
         start = end
     if not kept:
         return without_records(batch)
     bounds = pairwise(accumulate(map(len, kept), initial=0))
     return with_records(batch, b"".join(kept), list(bounds), horizon_ms=None)
-
-
-def _tombstone(records: bytes, start: int) -> bytes:
-    """Return the record at ``start``, which has a key, without its value and headers."""
-    _, body = read_varint(records, start)
-    _, position = read_varlong(records, body + 1)  # timestamp delta
-    _, position = read_varint(records, position)  # offset delta
-    key_bytes, position = read_varint(records, position)
-    content = records[body : position + key_bytes] + _NO_VALUE_OR_HEADERS
-    return encode(len(content)) + content

@@ -13,11 +13,11 @@ from typing import Final
 from uuid import UUID
 
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.builder import encode_fields
+from ottla.common.record.editing import with_value
 from ottla.common.record.keys import record_ends
-from ottla.common.record.records import iterate_records, record_bytes
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import record_bytes
 from ottla.common.record.rewriting import with_records
-from ottla.common.record.varint import encode, read_varint, read_varlong
 from ottla.common.wire.group_records import read_record_value, write_record_value
 from ottla.common.wire.share_records import ShareStateKey, ShareStateValue, read_share_key
 
@@ -55,21 +55,13 @@ def batch_without_errors(batch: RecordBatch, has_jobs: HasJobs | None) -> Record
     content = record_bytes(batch)
     if _KEY_PREFIX not in content:
         return batch
-    bounds = pairwise((0, *record_ends(content, batch.header.record_count)))
+    bounds = pairwise((0, *record_ends(batch.header, content)))
     kept = []
     for record, (start, end) in zip(iterate_records(batch), bounds, strict=True):
         value = value_without_errors(record.key, record.value, has_jobs)
-        encoded = content[start:end]
-        kept.append(encoded if value is record.value else _with_fields(encoded, record.key, value))
+        is_same = value is record.value
+        kept.append(content[start:end] if is_same else with_value(content, start, value))
     if (joined := b"".join(kept)) == content:
         return batch
     parts = list(pairwise(accumulate(map(len, kept), initial=0)))
     return with_records(batch, joined, parts, horizon_ms=None)
-
-
-def _with_fields(record: bytes, key: bytes | None, value: bytes | None) -> bytes:
-    _, body = read_varint(record, 0)
-    _, position = read_varlong(record, body + 1)  # timestamp delta
-    _, position = read_varint(record, position)  # offset delta
-    content = record[body:position] + encode_fields(key, value, ())
-    return encode(len(content)) + content

@@ -1,12 +1,14 @@
 """What one erasure does in one partition, for one of its named topics."""
 
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from typing import NamedTuple
 
 from ottla.common.erasing.origins import HEADER_PREFIX, Origin
 from ottla.common.erasing.selectors import Selector
 from ottla.common.record.batch import BatchHeader
-from ottla.common.record.keys import record_ends, timestamp_deltas
+from ottla.common.record.editing import timestamp_deltas
+from ottla.common.record.keys import record_ends
 from ottla.common.record.records import Record
 from ottla.common.record.scheduled_records import due_ms_of
 from ottla.model.derived_topics import has_internal_keys
@@ -69,8 +71,8 @@ class Rule(NamedTuple):
         until_ms = self.selector.erasure.until_ms
         if until_ms is None or header.max_timestamp < until_ms:
             return True
-        starts = (0, *record_ends(records, header.record_count)[:-1])
-        return header.base_timestamp + min(timestamp_deltas(records, starts)) < until_ms
+        parts = list(pairwise((0, *record_ends(header, records))))
+        return header.base_timestamp + min(timestamp_deltas(records, parts)) < until_ms
 
     def matches(self, record: Record, origin: Origin) -> bool:
         """Return whether it erases a record of a batch that it covers, because of this origin."""

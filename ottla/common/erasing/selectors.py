@@ -4,9 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
-from ottla.common.erasing.digests import digest_of, hint_in, hint_of, identity_digest_of, split
+from ottla.common.erasing.digests import digest_of, hint_in, identity_digest_of, split
 from ottla.common.erasing.fields import FINGERPRINT_BYTES
 from ottla.common.erasing.origins import Origin
+from ottla.common.record.keys import hint_of
 from ottla.model.erasures import DIGEST_BYTES, IDENTITY_DIGEST_BYTES, Erasure, TopicReach
 
 

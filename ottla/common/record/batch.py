@@ -17,7 +17,7 @@ only it knows, into a batch that passes through, and the producer's checksum sti
 records all the way to the consumer. :func:`restamped` does that; code that changes anything else
 must make a new checksum, as :func:`with_log_append_time` does.
 
-Nothing here reads past the header; :mod:`ottla.common.record.records` does.
+Nothing here reads past the header; :mod:`ottla.common.record.reader` does.
 """
 
 from collections.abc import Iterator

@@ -21,8 +21,9 @@ from msgspec import Struct
 
 from ottla.common.config.points_in_time import iso_moment_of
 from ottla.common.record.declared_types import TYPES_HEADER
+from ottla.common.record.reader import RecordParser
 from ottla.common.record.text_search import OBJECT_OR_LIST, finder_of
-from ottla.common.record.varint import encode, read_varint, read_varlong
+from ottla.common.record.varint import encode
 from ottla.model.errors import InvalidRecordError
 
 _RARELY_ESCAPED: Final = re.compile("[A-Za-z0-9 _.:-]+")
@@ -132,19 +133,15 @@ def _may_name_schemas(payload: bytes) -> bool:
     The first record is examined. After it, a search finds the headers that name a schema and every
     id below 131,072. So only a higher id in a batch that begins with plain data is missed.
     """
+    first = RecordParser(payload)
     try:
-        _, position = read_varint(payload, 0)
-        _, position = read_varlong(payload, position + 1)
-        _, position = read_varint(payload, position)
-        for _ in ("key", "value"):
-            length, position = read_varint(payload, position)
-            if length > 0 and not payload[position]:
-                return True
-            position += max(length, 0)
-    except IndexError, InvalidRecordError:
+        first.parse(0)
+    except InvalidRecordError:
         return True
-    is_tombstone = length < 0
-    return is_tombstone or any(payload.find(sign, position) >= 0 for sign in _SIGNS_OF_SCHEMAS)
+    key, value = first.key(), first.value()
+    if value is None or value.startswith(b"\0") or (key or b"").startswith(b"\0"):
+        return True
+    return any(payload.find(sign, first.headers_at) >= 0 for sign in _SIGNS_OF_SCHEMAS)
 
 
 def _is_key(key_json: bytes | None, text: str) -> bool:

@@ -30,7 +30,7 @@ from ottla.common.record.batch import (
     with_header,
 )
 from ottla.common.record.compression import Codec, compress
-from ottla.common.record.keys import latest_timestamp_delta, with_timestamp_delta
+from ottla.common.record.editing import copy_records, timestamp_deltas
 from ottla.common.record.records import record_bytes
 from ottla.model.ids import NO_PRODUCER_ID, NO_TIMESTAMP_MS
 from ottla.model.replacing import replace
@@ -82,13 +82,9 @@ def with_records(
     if header.timestamp_type is TimestampType.LOG_APPEND_TIME:
         max_timestamp = header.max_timestamp
     else:
-        latest = latest_timestamp_delta(records, (start for start, _ in parts))
+        latest = max(timestamp_deltas(records, parts))
         max_timestamp = max(NO_TIMESTAMP_MS, base_timestamp + latest)
-    if horizon_ms is None:
-        kept = [records[start:end] for start, end in parts]
-    else:
-        later_by = base_timestamp - horizon_ms
-        kept = [with_timestamp_delta(records, *part, later_by=later_by) for part in parts]
+    if horizon_ms is not None:
         attributes |= DELETE_HORIZON_BIT
         base_timestamp = horizon_ms
     changed = replace(
@@ -98,7 +94,8 @@ def with_records(
         max_timestamp=max_timestamp,
         record_count=len(parts),
     )
-    return with_header(changed, compress(header.codec, b"".join(kept)))
+    kept = copy_records(records, parts, later_by_ms=header.base_timestamp - base_timestamp)
+    return with_header(changed, compress(header.codec, kept))
 
 
 def without_records(batch: RecordBatch, *, marked: bool = False) -> RecordBatch:

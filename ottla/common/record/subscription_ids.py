@@ -21,7 +21,7 @@ import zlib
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from ottla.common.record.varint import VARLONG_BYTES_MAX, encode, read_varlong
+from ottla.common.record.varint import VARLONG_BITS, VARLONG_BYTES_MAX, encode, read_signed
 from ottla.model.errors import InvalidRecordError, InvalidRequestError
 from ottla.model.ids import BrokerId, TopicId
 from ottla.model.limits import PARTITIONS_PER_TOPIC_MAX
@@ -132,7 +132,7 @@ def _decode_position(position: str) -> PlainPosition:
     epochs: list[int] = []
     numbers, index = offsets, _TAG_BYTES
     while index < len(body):
-        number, index = read_varlong(body, index)
+        number, index = read_signed(body, index, VARLONG_BITS)
         if number == _EPOCHS_FOLLOW and numbers is offsets:
             numbers = epochs
         elif number < EARLIEST_OFFSET or len(numbers) == PARTITIONS_PER_TOPIC_MAX:

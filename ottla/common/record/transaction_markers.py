@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from ottla.common.record.batch import CONTROL_BIT, RecordBatch, with_header
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import InvalidRecordError
 from ottla.model.replacing import replace
 

@@ -41,9 +41,10 @@ from ottla.common.record.batch import (
 from ottla.common.record.builder import Headers
 from ottla.common.record.checksum import crc32c
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.record.rewriting import with_max_timestamp
-from ottla.common.record.varint import read_varint
+from ottla.common.record.varint import VARINT_BITS, VARINT_BYTES_MAX, read_signed
 from ottla.model.errors import (
     CorruptMessageError,
     InvalidRecordError,
@@ -138,8 +139,9 @@ def check_client_batch(batch: RecordBatch, rules: AppendRules) -> None:
     if codec is not None:
         _check_compressed_start(view, codec)
         return
-    length, start = read_varint(view, HEADER_BYTES)
-    rest_bytes = size_bytes - start
+    first_bytes = view[HEADER_BYTES : HEADER_BYTES + VARINT_BYTES_MAX].tobytes()
+    length, start = read_signed(first_bytes, 0, VARINT_BITS)
+    rest_bytes = records_bytes - start
     if (count == 1 and length != rest_bytes) or not 0 < length <= rest_bytes:
         raise InvalidRecordError(
             f"the first of {count} records claims {length} bytes, but only {rest_bytes} remain in "

@@ -1,91 +1,97 @@
-"""Zig-zag variable-length integers, as records use them (Protocol Buffers' ``sint32``/``sint64``).
+"""Variable-length integers, as records and Protocol Buffers use them.
 
-A signed number is folded so that small magnitudes stay small (0, -1, 1, -2... become 0, 1, 2,
-3...), then cut into groups of seven bits, the lowest first; the top bit of a byte says that
-another follows. Lengths and offset deltas are at most five bytes (*varint*, 32 bits), timestamp
-deltas at most ten (*varlong*, 64 bits).
+An unsigned number is cut into groups of seven bits, the lowest first; the top bit of a byte says
+that another follows. A signed one is folded before that, so that small magnitudes stay small: 0,
+-1, 1 and -2 become 0, 1, 2 and 3. Lengths and offset deltas have 32 bits (*varint*), and timestamp
+deltas 64 (*varlong*).
 
-The builder and the iterator handle millions of small non-negative numbers per second, so both use
-lookup tables: :data:`SMALL_ENCODED` and :data:`ONE_BYTE_DECODED`. The functions here handle the
-other numbers.
+The sign is kept apart from the magnitude, so that no step overflows the 64 bits of compiled code.
 """
 
 from typing import Final
 
+from librt.strings import BytesWriter
+from mypy_extensions import i64
+
 from ottla.model.errors import InvalidRecordError
 
-SMALL_ENCODED: Final = (
-    *(bytes((number * 2,)) for number in range(64)),
-    *(bytes((low | 0x80, high)) for high in range(1, 128) for low in range(0, 128, 2)),
-)
-"""The encodings of 0 to 8191, which is what two bytes hold."""
-
-_SMALL_END: Final = len(SMALL_ENCODED)
-
-ONE_BYTE_DECODED: Final = (*((byte >> 1) ^ -(byte & 1) for byte in range(128)), *[None] * 128)
-"""What each first byte means by itself; ``None`` if the number goes on."""
-
+VARINT_BITS: Final = 32
+VARLONG_BITS: Final = 64
 VARINT_BYTES_MAX: Final = 5
 VARLONG_BYTES_MAX: Final = 10
 
 _SEVEN_BITS: Final = 0x7F
-_INT64_MIN: Final = -(2**63)
-_INT64_END: Final = 2**63
+_SIX_BITS: Final = 0x3F
+_MORE: Final = 0x80
+_SHIFTED: Final = 0x01FF_FFFF_FFFF_FFFF
+"""The 57 bits that remain of 64 after a shift by seven."""
 
 
-def encode(number: int) -> bytes:
-    """Return the encoding of a number that fits 64 bits, in as few bytes as possible."""
-    if 0 <= number < _SMALL_END:
-        return SMALL_ENCODED[number]
-    assert _INT64_MIN <= number < _INT64_END, number
-    folded = (number << 1) ^ (number >> 63)
-    encoded = bytearray()
-    while folded > _SEVEN_BITS:
-        encoded.append(folded & _SEVEN_BITS | 0x80)
-        folded >>= 7
-    encoded.append(folded)
-    return bytes(encoded)
-
-
-def read_varint(buffer: bytes | memoryview, position: int) -> tuple[int, int]:
-    """Read a number of 32 bits at ``position``; return it with the position after it.
+def read_signed(buffer: bytes, position: i64, bits: i64) -> tuple[i64, i64]:
+    """Read a number of so many bits at ``position``; return it with the position after it.
 
     Raises:
-        InvalidRecordError: it does not end within five bytes, or needs more than 32 bits.
+        InvalidRecordError: it does not end in time, or needs more bits.
         IndexError: the buffer ends first.
     """
-    byte = buffer[position]
-    if not byte & 1:
-        # The common case by far, not negative and below 8192, is worth its own few lines.
-        if byte <= _SEVEN_BITS:
-            return byte >> 1, position + 1
-        second = buffer[position + 1]
-        if second <= _SEVEN_BITS:
-            return (second << 6) + (byte >> 1) - 64, position + 2
-    return _read(buffer, position, VARINT_BYTES_MAX, 32)
+    byte: i64 = buffer[position]
+    sign, magnitude = -(byte & 1), (byte & _SEVEN_BITS) >> 1
+    end = position + 1
+    shift: i64 = 6
+    while byte > _SEVEN_BITS:
+        byte = buffer[end]
+        end += 1
+        if shift + 7 >= bits and byte >> (bits - 1 - shift):
+            raise _too_long(position, end - position, bits, has_end=byte <= _SEVEN_BITS)
+        magnitude |= (byte & _SEVEN_BITS) << shift
+        shift += 7
+    return magnitude ^ sign, end
 
 
-def read_varlong(buffer: bytes, position: int) -> tuple[int, int]:
-    """Read a number of 64 bits at ``position``; return it with the position after it.
-
-    Raises:
-        InvalidRecordError: it does not end within ten bytes, or needs more than 64 bits.
-        IndexError: the buffer ends first.
-    """
-    return _read(buffer, position, VARLONG_BYTES_MAX, 64)
-
-
-def _read(buffer: bytes | memoryview, position: int, bytes_max: int, bits: int) -> tuple[int, int]:
-    folded = 0
-    for index in range(bytes_max):
-        byte = buffer[position + index]
-        folded |= (byte & _SEVEN_BITS) << (7 * index)
-        if byte <= _SEVEN_BITS:
-            if folded >> bits:
-                raise InvalidRecordError(
-                    f"the variable-length number at byte {position} needs more than {bits} bits"
-                )
-            return (folded >> 1) ^ -(folded & 1), position + index + 1
-    raise InvalidRecordError(
-        f"the variable-length number at byte {position} does not end within {bytes_max} bytes"
+def _too_long(position: i64, size_bytes: i64, bits: i64, *, has_end: bool) -> InvalidRecordError:
+    problem = (
+        f"needs more than {bits} bits" if has_end else f"does not end within {size_bytes} bytes"
     )
+    return InvalidRecordError(f"the variable-length number at byte {position} {problem}")
+
+
+def write_signed(output: BytesWriter, number: i64) -> None:
+    """Write a number in as few bytes as possible."""
+    sign = number >> 63
+    magnitude = number ^ sign
+    first = (magnitude & _SIX_BITS) << 1 | (sign & 1)
+    if magnitude <= _SIX_BITS:
+        output.append(first)
+    else:
+        output.append(first | _MORE)
+        write_unsigned(output, magnitude >> 6)
+
+
+def signed_bytes(number: i64) -> i64:
+    """Return how many bytes :func:`write_signed` writes."""
+    magnitude = number ^ (number >> 63)
+    return 1 if magnitude <= _SIX_BITS else 1 + unsigned_bytes(magnitude >> 6)
+
+
+def write_unsigned(output: BytesWriter, number: i64) -> None:
+    """Write a number without folding it; a negative one as its 64 bits."""
+    while number >> 7:
+        output.append(number & _SEVEN_BITS | _MORE)
+        number = (number >> 7) & _SHIFTED
+    output.append(number)
+
+
+def unsigned_bytes(number: i64) -> i64:
+    """Return how many bytes :func:`write_unsigned` writes."""
+    size_bytes: i64 = 1
+    while number >> 7:
+        size_bytes += 1
+        number = (number >> 7) & _SHIFTED
+    return size_bytes
+
+
+def encode(number: i64) -> bytes:
+    """Return what :func:`write_signed` writes."""
+    output = BytesWriter()
+    write_signed(output, number)
+    return output.getvalue()

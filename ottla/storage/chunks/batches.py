@@ -6,7 +6,8 @@ from itertools import pairwise
 from ottla.common.record.batch import BatchHeader, RecordBatch, TimestampType, with_header
 from ottla.common.record.compression import Buffer
 from ottla.common.record.keys import record_ends
-from ottla.common.record.records import iterate_records, record_bytes
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import record_bytes
 from ottla.common.record.rewriting import gap, with_records
 from ottla.common.record.transaction_markers import read_marker
 from ottla.model.ids import NO_TIMESTAMP_MS
@@ -45,7 +46,7 @@ def first_record_ms(first: BatchHeader | None, offset: int) -> int:
 def only_offsets(batch: RecordBatch, offsets: range) -> RecordBatch | None:
     """Return a batch without its records outside ``offsets``; ``None`` if none is left."""
     records = record_bytes(batch)
-    spans = pairwise([0, *record_ends(records, batch.header.record_count)])
+    spans = pairwise([0, *record_ends(batch.header, records)])
     kept = [
         span
         for span, record in zip(spans, iterate_records(batch), strict=True)

@@ -133,7 +133,7 @@ class BatchFilter:
             return _with_parts(batch, records, scan.ends, _numbers_of(offsets, header, scan))
         records = record_bytes(batch)
         numbers = [offset - header.base_offset for offset in offsets]
-        return _with_parts(batch, records, record_ends(records, header.record_count), numbers)
+        return _with_parts(batch, records, record_ends(header, records), numbers)
 
     def _latest_of_old(self, batch: RecordBatch) -> RecordBatch | None:
         """Return what stays of a batch that was compacted before."""
@@ -245,10 +245,8 @@ def _marked_gap(header: BatchHeader) -> RecordBatch:
 
 
 def _scanned(batch: RecordBatch) -> tuple[bytes, KeyScan]:
-    header, records = batch.header, record_bytes(batch)
-    return records, scan_keys(
-        records, header.record_count, last_offset_delta=header.last_offset_delta
-    )
+    records = record_bytes(batch)
+    return records, scan_keys(batch.header, records)
 
 
 def _numbers_of(offsets: Sequence[int], header: BatchHeader, scan: KeyScan) -> Sequence[int]:

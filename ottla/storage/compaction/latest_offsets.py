@@ -90,9 +90,7 @@ class LatestOffsets:
 
     def _add(self, batch: RecordBatch) -> None:
         header = batch.header
-        scan = scan_keys(
-            record_bytes(batch), header.record_count, last_offset_delta=header.last_offset_delta
-        )
+        scan = scan_keys(header, record_bytes(batch))
         base_offset, latest = header.base_offset, self._offsets
         offsets: Sequence[int]
         if isinstance(scan.offset_deltas, range):

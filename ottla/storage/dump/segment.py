@@ -10,7 +10,8 @@ from struct import Struct
 from typing import Final
 
 from ottla.common.record.batch import BatchHeader, RecordBatch
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.runtime.files import FileSystem
 from ottla.common.runtime.unreadable import UnreadableFileError, read_whole_file
 from ottla.model.errors import CorruptMessageError, InvalidRecordError

@@ -67,9 +67,7 @@ def scan_batch(header: BatchHeader, records: bytes) -> Iterator[list[tuple[bytes
         InvalidRecordError: the bytes are not the records that the header announces.
     """
     base_offset = header.base_offset
-    for scan in scan_keys_in_steps(
-        records, header.record_count, last_offset_delta=header.last_offset_delta, step=STEP_RECORDS
-    ):
+    for scan in scan_keys_in_steps(header, records, step=STEP_RECORDS):
         positions = [(base_offset + delta) << 1 for delta in scan.offset_deltas]
         for number in scan.tombstones:
             positions[number] |= 1

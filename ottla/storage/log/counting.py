@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import BatchHeader, RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.ids import NO_OFFSET, Offset
 from ottla.storage.compaction.aborted import AbortedTransactions
 from ottla.storage.compaction.rules import Aborted

@@ -11,7 +11,7 @@ Each step may wait for the disk.
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import BatchHeader, RecordBatch, TimestampType, crc_matches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import CorruptMessageError
 from ottla.storage.segment.batch_scan import read_bytes
 from ottla.storage.segment.indexes import NO_LARGEST

@@ -28,7 +28,7 @@ from ottla.common.record.batch import (
     with_header,
 )
 from ottla.common.record.compression import Buffer
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.rewriting import gap
 from ottla.common.record.transaction_markers import MarkerRecord, marker_batch, read_marker
 from ottla.model.ids import NO_PRODUCER_ID

@@ -27,7 +27,7 @@ from ottla.common.record.batch import RecordBatch, split_batches, with_header
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.key_evidence import PARTITIONS_SAMPLED_MAX, RECORDS_SAMPLED, hash_of
 from ottla.common.record.key_hash import crc32_partition, partition_for_key
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.contract import CRC32, MURMUR2
 from ottla.model.errors import (

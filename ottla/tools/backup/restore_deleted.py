@@ -27,7 +27,8 @@ from ottla.client.admin.values import CreatedTopic, NewTopic, TopicDescription
 from ottla.common.config.automatic_settings import chosen_settings
 from ottla.common.config.lineage import interim_name
 from ottla.common.config.topic_settings import RESTORE_REPLACES, is_being_restored, replaced_ids
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.administration import ConfigChange, ConfigResource
 from ottla.model.errors import OttlaError, TopicAlreadyExistsError
 from ottla.model.ids import TopicPartition

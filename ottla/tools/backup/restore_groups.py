@@ -16,7 +16,8 @@ from ottla.client.admin.session import session_of
 from ottla.client.admin.values import CreatedTopic
 from ottla.client.backoff import Retries
 from ottla.client.group_offsets import OffsetAndMetadata
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.runtime.bounded_map import for_each
 from ottla.coordinator.records import read_offset, read_offset_names, split_offset_key
 from ottla.model.errors import GroupAuthorizationError, GroupIdNotFoundError

@@ -34,7 +34,8 @@ from ottla.client.admin.pieces import PIECE_BYTES_MAX, Piece, read_pieces
 from ottla.client.schemas.decoder import has_frames
 from ottla.common.record.batch import HEADER_BYTES, RecordBatch
 from ottla.common.record.filters import RecordFilter
-from ottla.common.record.records import Record, iterate_records, record_bytes
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record, record_bytes
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB

@@ -5,7 +5,8 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Final
 
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import OttlaError
 from ottla.model.limits import MIB
 from ottla.model.wording import counted

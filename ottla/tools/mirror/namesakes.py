@@ -15,7 +15,7 @@ from ottla.client.admin.queue_creation import own_configs
 from ottla.client.rpc import error_from_message
 from ottla.common.config.automatic_settings import chosen_settings
 from ottla.common.record.batch import iterate_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.bounded_map import for_each
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import OttlaError, Result

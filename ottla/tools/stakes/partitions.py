@@ -6,7 +6,7 @@ from typing import Final
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs, total_of
 from ottla.client.admin.pieces import read_pieces
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import OttlaError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import MIB

@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.builder import BatchBuilder
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.ids import Offset
 from simulation.machines.process import Process
 

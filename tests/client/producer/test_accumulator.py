@@ -11,7 +11,7 @@ from ottla.client.producer.delivery import Appended, RecordHandle
 from ottla.client.producer.ledger import Ledger
 from ottla.client.settings import ProducerSettings
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import MessageTooLargeError, UnknownTopicOrPartitionError
 
 

@@ -11,7 +11,7 @@ from ottla.client.errors import ClientClosedError, RecordsFailedError
 from ottla.client.producer.delivery import Appended, ProducerBatch, RecordHandle, SplitOutcome
 from ottla.client.producer.producer import Producer
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import MessageTooLargeError, OttlaError, OutOfOrderSequenceError
 from tests.client.fake_broker import FakeCluster
 from tests.client.fake_log import FakePartition

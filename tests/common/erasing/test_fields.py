@@ -12,7 +12,7 @@ from ottla.common.erasing.digests import digests_of
 from ottla.common.erasing.fields import fingerprint, identity_of
 from ottla.common.erasing.filter import Eraser
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.erasures import Erasure, PartitionReach, Selection, TopicReach
 from ottla.model.registry import SchemaContent
 from tests.support.erasure_values import keyed

@@ -12,7 +12,7 @@ from ottla.common.erasing.filter import Eraser
 from ottla.common.record.batch import RecordBatch, restamped, split_batches, with_header
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.rewriting import without_records
 from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model import dead_letters

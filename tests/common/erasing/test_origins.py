@@ -11,7 +11,7 @@ from ottla.common.erasing.filter import Eraser
 from ottla.common.erasing.origins import HEADER, Origin, fingerprints_of
 from ottla.common.erasing.selectors import ErasedOrigins
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model import dead_letters
 from ottla.model.erasures import Erasure, PartitionReach, ReachKind, Selection, TopicReach
 from ottla.model.replacing import replace

@@ -21,7 +21,7 @@ from ottla.common.record.batch import (
 )
 from ottla.common.record.checksum import crc32c
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import CorruptMessageError, UnsupportedCompressionError
 from ottla.model.replacing import replace
 from tests.support.batches import batch as raw_batch

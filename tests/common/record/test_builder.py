@@ -7,7 +7,8 @@ from hypothesis import strategies as st
 from ottla.common.record.batch import HEADER_BYTES, RecordBatch, crc_matches
 from ottla.common.record.builder import BatchBuilder, Headers, size_upper_bound
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.model.errors import InvalidTimestampError, MessageTooLargeError
 from ottla.model.limits import BATCH_BYTES_MAX, RECORDS_PER_BATCH_MAX
 

@@ -27,7 +27,8 @@ from ottla.common.record.batch import (
 )
 from ottla.common.record.builder import BatchBuilder, Headers
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 
 Content = tuple[bytes | None, bytes | None, Headers, int]
 Build = Callable[[Codec, Sequence[Content], int], bytes]

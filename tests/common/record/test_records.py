@@ -18,12 +18,8 @@ from ottla.common.record.batch import (
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.checksum import crc32c
 from ottla.common.record.compression import Codec, compress
-from ottla.common.record.records import (
-    HEADERS_PER_RECORD_MAX,
-    Record,
-    iterate_records,
-    record_bytes,
-)
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import HEADERS_PER_RECORD_MAX, Record, record_bytes
 from ottla.common.record.validation import AppendRules, check_client_batch, checked_records
 from ottla.common.record.varint import encode
 from ottla.model.errors import (
@@ -144,7 +140,8 @@ def test_records_in_an_empty_batch_are_refused() -> None:
 def test_a_record_that_does_not_end_where_it_says_is_refused(off_by: int) -> None:
     sound = record()
 
-    refuses(record(length=len(sound) - 1 + off_by), f"end {-off_by} bytes after")
+    reason = f"end {-off_by} bytes after" if off_by < 0 else "it is incomplete"
+    refuses(record(length=len(sound) - 1 + off_by), reason)
 
 
 @pytest.mark.parametrize("length", [-2, -(2**31)])

@@ -5,7 +5,7 @@ import pytest
 from ottla.common.record.batch import BatchHeader, RecordBatch, crc_matches, with_header
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.rewriting import recompressed, with_max_timestamp
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace

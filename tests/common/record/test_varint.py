@@ -4,13 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.common.record.varint import (
-    ONE_BYTE_DECODED,
-    SMALL_ENCODED,
-    encode,
-    read_varint,
-    read_varlong,
-)
+from ottla.common.record.varint import encode, read_signed
 from ottla.model.errors import InvalidRecordError
 
 INT32 = st.integers(-(2**31), 2**31 - 1)
@@ -42,56 +36,41 @@ def test_numbers_have_the_encoding_of_protocol_buffers(number: int, encoded: str
 def test_a_varint_reads_back(number: int) -> None:
     encoded = encode(number)
 
-    assert read_varint(b"\xff" + encoded + b"\xff", 1) == (number, 1 + len(encoded))
+    assert read_signed(b"\xff" + encoded + b"\xff", 1, 32) == (number, 1 + len(encoded))
 
 
 @given(number=INT64)
 def test_a_varlong_reads_back(number: int) -> None:
     encoded = encode(number)
 
-    assert read_varlong(b"\xff" + encoded + b"\xff", 1) == (number, 1 + len(encoded))
-
-
-def test_every_small_number_is_in_the_table_at_its_own_place() -> None:
-    assert [read_varint(encoded, 0)[0] for encoded in SMALL_ENCODED] == list(range(8192))
-
-
-def test_single_bytes_are_looked_up() -> None:
-    assert [ONE_BYTE_DECODED[byte] for byte in (0, 1, 2, 0x7F, 0x80, 0xFF)] == [
-        0,
-        -1,
-        1,
-        -64,
-        None,
-        None,
-    ]
+    assert read_signed(b"\xff" + encoded + b"\xff", 1, 64) == (number, 1 + len(encoded))
 
 
 def test_a_longer_encoding_than_necessary_is_read() -> None:
-    assert read_varint(b"\x82\x80\x80\x80\x00", 0) == (1, 5)
+    assert read_signed(b"\x82\x80\x80\x80\x00", 0, 32) == (1, 5)
 
 
 def test_a_varint_of_six_bytes_is_refused() -> None:
     with pytest.raises(InvalidRecordError, match="does not end within 5 bytes"):
-        read_varint(b"\x80" * 5 + b"\x00", 0)
+        read_signed(b"\x80" * 5 + b"\x00", 0, 32)
 
 
 def test_a_varlong_of_eleven_bytes_is_refused() -> None:
     with pytest.raises(InvalidRecordError, match="does not end within 10 bytes"):
-        read_varlong(b"\x80" * 10 + b"\x00", 0)
+        read_signed(b"\x80" * 10 + b"\x00", 0, 64)
 
 
 def test_a_varint_of_33_bits_is_refused() -> None:
     with pytest.raises(InvalidRecordError, match="more than 32 bits"):
-        read_varint(b"\x80\x80\x80\x80\x10", 0)
+        read_signed(b"\x80\x80\x80\x80\x10", 0, 32)
 
 
 def test_a_varlong_of_65_bits_is_refused() -> None:
     with pytest.raises(InvalidRecordError, match="more than 64 bits"):
-        read_varlong(b"\x80" * 9 + b"\x02", 0)
+        read_signed(b"\x80" * 9 + b"\x02", 0, 64)
 
 
 @pytest.mark.parametrize("cut", [b"", b"\x80", b"\x81", b"\x80\x80"])
 def test_the_end_of_the_bytes_within_a_number_is_an_index_error(cut: bytes) -> None:
     with pytest.raises(IndexError):
-        read_varint(cut, 0)
+        read_signed(cut, 0, 32)

@@ -8,7 +8,7 @@ import msgspec
 
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.key_hash import partition_for_key
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.scheduled_records import Payload, payload_of, stored_key, stored_value
 from ottla.coordinator.scheduling.entries import DueQueue, EntryIndex, make_entry
 from ottla.coordinator.scheduling.records import Target

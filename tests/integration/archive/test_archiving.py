@@ -10,7 +10,7 @@ from ottla.client import EARLIEST, Admin, NewTopic, Producer, TopicPartition
 from ottla.cluster.replicas.archive.collector import ROUNDS_PER_DELAY
 from ottla.common.config.brokers.settings import canonical_pair
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import InvalidConfigError
 from ottla.model.limits import MIB
 from ottla.testing.cluster_processes import ClusterProcesses

@@ -3,7 +3,7 @@
 import pytest
 
 from ottla.common.record.batch import read_header, with_header
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.rewriting import has_removal_mark, with_records
 from ottla.model.ids import Offset
 from ottla.model.replacing import replace

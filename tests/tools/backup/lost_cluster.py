@@ -7,7 +7,7 @@ from ottla.client import Admin
 from ottla.cluster.replicas.archive.archiver import ArchiveSizes
 from ottla.common.config.brokers.broker_config import broker_config
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import OffsetNotAvailableError
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace

@@ -5,7 +5,7 @@ from uuid import UUID
 
 from ottla.common.config.topic_settings import effective_value
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.controller.recent_responses import RecentResponses
 from ottla.controller.snapshot import encode_snapshot
 from ottla.controller.state import MetadataState

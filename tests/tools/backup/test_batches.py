@@ -5,7 +5,7 @@ import pytest
 from ottla.common.record.batch import RecordBatch, crc_matches, with_header, with_log_append_time
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.transaction_markers import MarkerRecord, marker_batch, read_marker
 from ottla.model.replacing import replace
 from ottla.storage.chunks.batches import commit_time_ms, contiguous

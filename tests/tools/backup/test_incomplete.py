@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import OttlaError, RequestTimedOutError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replacing import replace

@@ -15,7 +15,7 @@ from ottla.client.errors import RecordsFailedError
 from ottla.client.rpc import error_from_message
 from ottla.common.config.brokers.broker_config import broker_config
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.directory_store import DirectoryStore
 from ottla.model.ids import TopicPartition
 from ottla.tools.backup.capture import create_backup

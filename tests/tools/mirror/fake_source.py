@@ -5,7 +5,7 @@ from uuid import uuid4
 
 from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.common.record.batch import RecordBatch, with_header
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.transaction_markers import MarkerRecord, marker_batch
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from ottla.common.record.batch import MAGIC_POSITION, crc_matches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace
 from ottla.tools.mirror.batches import continuation

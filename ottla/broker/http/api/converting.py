@@ -18,7 +18,7 @@ from ottla.broker.http.api.schema_worker import CONVERTED_BYTES_MAX, SchemaWorke
 from ottla.cluster.api.contracts import ContractsService
 from ottla.cluster.api.publish import RecordToPublish
 from ottla.cluster.api.schemas import RegisteredSchema, SchemaService
-from ottla.cluster.api.subscribe import Delivery
+from ottla.common.record.records import Record
 from ottla.common.runtime.response_memory import Reservation
 from ottla.common.runtime.scheduler import paced
 from ottla.common.schemas.codec.conversion import TURN_BYTES, Converted
@@ -178,11 +178,11 @@ class Converting:
                 )
 
     async def decode(
-        self, delivery: Delivery, parts: Sequence[Part], reservation: Reservation
+        self, records: Iterable[Record], parts: Sequence[Part], reservation: Reservation
     ) -> DecodedParts:
         """Decode these parts of the records, and add the memory of their JSON to a reservation."""
         framed: dict[SchemaId, dict[tuple[int, Part], bytes]] = defaultdict(dict)
-        for index, record in enumerate(one for each in delivery.parts for one in each.records):
+        for index, record in enumerate(records):
             for part in parts:
                 if frame := frame_of(getattr(record, part), record.headers, part):
                     framed[frame.schema_id][index, part] = frame.body

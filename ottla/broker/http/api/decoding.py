@@ -2,6 +2,7 @@
 
 import codecs
 from collections.abc import Collection, Iterator
+from operator import attrgetter
 from typing import Final
 from urllib.parse import parse_qsl
 
@@ -30,6 +31,8 @@ _FIELDS_OF_COPIES: Final = (
     "topic", "partition", "ack_id", "etag", "incarnation", "delivery_count",
     "key_schema_id", "key_decoded", "value_schema_id", "value_decoded", "schema_error",
 )  # fmt: skip
+_copied_fields: Final = attrgetter(*_FIELDS_OF_COPIES)
+_NOT_COPIED: Final = tuple(UNSET if it.endswith("_decoded") else None for it in _FIELDS_OF_COPIES)
 _ANY_JSON: Final = msgspec.json.Decoder(Raw)
 
 
@@ -162,12 +165,13 @@ def checked_timestamp(timestamp_ms: int, name: str = "timestamp_ms") -> int:
 
 def _check_is_new(index: int, record: NewRecord) -> None:
     """Check a record that is not a copy. A copy keeps any timestamp."""
-    for name in _FIELDS_OF_COPIES:
-        if getattr(record, name) not in (None, UNSET):
-            raise InvalidRequestError(
-                f"record {index} has the field {name!r}, which only a copy with an offset may "
-                "have; remove it, and choose the topic and partition in the URL"
-            )
+    if (values := _copied_fields(record)) != _NOT_COPIED:
+        given = zip(_FIELDS_OF_COPIES, values, _NOT_COPIED, strict=True)
+        name = next(name for name, value, default in given if value != default)
+        raise InvalidRequestError(
+            f"record {index} has the field {name!r}, which only a copy with an offset may have; "
+            "remove it, and choose the topic and partition in the URL"
+        )
     if record.timestamp_ms is not None:
         if record.timestamp_ms < 0:
             raise InvalidRequestError(f"record {index} has a negative timestamp_ms; omit it")

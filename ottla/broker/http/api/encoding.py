@@ -6,8 +6,8 @@ the line breaks of embedded JSON become spaces, with the exact text beside it.
 """
 
 import re
-from collections.abc import Iterator
-from itertools import chain, count, islice, repeat
+from collections.abc import Iterable, Iterator
+from itertools import batched, chain, islice, repeat
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -18,6 +18,7 @@ from ottla.broker.http.api.messages import Format, Header, PollResponse, Receive
 from ottla.broker.http.port.errors import JSON
 from ottla.broker.http.port.events import event
 from ottla.cluster.api.subscribe import Delivery
+from ottla.common.record.records import Record
 from ottla.model.limits import MIB
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ of a delivery has an id, or the ids would cost more than the records.
 INSPECTED_BYTES_MAX: Final = 1 * MIB
 """Finding the type of a larger value would hold the event loop too long."""
 
+_RECORDS_PER_PIECE: Final = 32
 _NULL: Final = Raw(b"null")
 _CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
 """Marks binary data, which would grow sixfold as text. Log lines may have escape (0x1b)."""
@@ -42,12 +44,14 @@ _encode: Final = msgspec.json.Encoder().encode
 def poll_response(
     delivery: Delivery, form: Format, decoded: DecodedParts | None = None
 ) -> Iterator[bytes]:
-    """Yield the body of the response to a poll, with a piece for each record."""
+    """Yield the body of the response to a poll, in pieces."""
     empty = _encode(PollResponse([], delivery.position, delivery.ack_id or UNSET))
     records_at = empty.index(b"[]") + 1
     yield empty[:records_at]
-    for index, record in enumerate(received_records(delivery, form, decoded)):
-        yield b"," + _encode(record) if index else _encode(record)
+    separator = b""
+    for records in batched(_delivered(delivery, form, decoded), _RECORDS_PER_PIECE, strict=False):
+        yield separator + _encode(records)[1:-1]
+        separator = b","
     yield empty[records_at:] + b"\n"
 
 
@@ -67,34 +71,47 @@ def record_events(
     is_short = len(delivery.position) <= EVENT_ID_CHARACTERS_MAX
     earlier_ids = islice(delivery.positions() if is_short else repeat(""), record_count - 1)
     ids = chain(earlier_ids, [delivery.position])
-    for record, event_id in zip(received_records(delivery, form, decoded), ids, strict=True):
+    for record, event_id in zip(_delivered(delivery, form, decoded), ids, strict=True):
         yield event(_encode(record), event_id=event_id)
 
 
 def received_records(
+    partition_records: Iterable[tuple[int, Record]], form: Format, decoded: DecodedParts | None
+) -> Iterator[ReceivedRecord]:
+    """Yield the JSON form of records, which are given with their partitions."""
+    for index, (partition, record) in enumerate(partition_records):
+        received = _received(partition, record, form)
+        if decoded:
+            _set_decoded(received, decoded, index)
+        yield received
+
+
+def _delivered(
     delivery: Delivery, form: Format, decoded: DecodedParts | None
 ) -> Iterator[ReceivedRecord]:
-    """Yield the records of a delivery in their JSON form."""
-    ack_ids, indexes = iter(delivery.ack_ids()), count()
+    ack_ids, index = delivery.ack_ids(), 0
     for part in delivery.parts:
         for record in part.records:
-            key, key_base64 = _text_or_bytes(record.key, form)
-            received = ReceivedRecord(
-                partition=part.partition,
-                offset=record.offset,
-                timestamp_ms=record.timestamp_ms,
-                key=key,
-                key_base64=key_base64,
-                headers=[
-                    Header(name, *_text_or_bytes(value, form)) for name, value in record.headers
-                ],
-                ack_id=next(ack_ids) or UNSET,
-                delivery_count=part.delivery_count or UNSET,
-            )
-            _set_value(received, record.value, form)
+            received = _received(part.partition, record, form)
+            received.ack_id = ack_ids[index] or UNSET
+            received.delivery_count = part.delivery_count or UNSET
             if decoded:
-                _set_decoded(received, decoded, next(indexes))
+                _set_decoded(received, decoded, index)
+            index += 1
             yield received
+
+
+def _received(partition: int, record: Record, form: Format) -> ReceivedRecord:
+    offset, timestamp_ms, key, value, headers = record
+    received = ReceivedRecord(
+        partition=partition,
+        offset=offset,
+        timestamp_ms=timestamp_ms,
+        headers=[Header(name, *_text_or_bytes(content, form)) for name, content in headers],
+    )
+    received.key, received.key_base64 = _text_or_bytes(key, form)
+    _set_value(received, value, form)
+    return received
 
 
 def media_type_of(value: bytes) -> str:

@@ -175,7 +175,8 @@ class Subscribing:
     ) -> bytes:
         decoded, encodings = None, delivery.encodings
         if parts := query.parts_with_schema:  # The result depends on the caller's rights.
-            decoded, encodings = await self._converting().decode(delivery, parts, reservation), None
+            records = (record for part in delivery.parts for record in part.records)
+            decoded, encodings = await self._converting().decode(records, parts, reservation), None
         pieces = encode(delivery, query.format, decoded)
         return await joined_once(encodings, (encode, query.format), pieces)
 

@@ -31,7 +31,8 @@ from ottla.cluster.replicas.rounds.commit_waiters import CommitWaiters
 from ottla.common.record.batch import BatchHeader, RecordBatch, split_batches
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.keys import read_pairs
-from ottla.common.record.records import iterate_records, record_bytes
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import record_bytes
 from ottla.common.record.transaction_markers import read_marker
 from ottla.common.runtime.clock import BrokerClock
 from ottla.common.runtime.purgatory import Outcome
@@ -271,7 +272,7 @@ class GroupLog:
 def _put(batch: RecordBatch, offset: Offset, values: LatestValues) -> int:
     """Put the records of ``batch`` from ``offset`` on into ``values``; return their number."""
     if batch.header.base_offset >= offset:
-        values.update(read_pairs(record_bytes(batch), batch.header.record_count))
+        values.update(read_pairs(batch.header, record_bytes(batch)))
         return batch.header.record_count
     pairs = [(each.key, each.value) for each in iterate_records(batch) if each.offset >= offset]
     values.update(pairs)

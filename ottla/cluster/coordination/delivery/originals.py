@@ -10,7 +10,8 @@ from ottla.cluster.replicas.erasure.progress import key_of
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.erasing.filter import Eraser
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.runtime.decoding import decode_off_loop
 from ottla.common.runtime.files import Buffer
 from ottla.common.runtime.response_memory import Reservation

@@ -57,8 +57,8 @@ def _unpack(batch: RecordBatch) -> _Unpacked | None:
         records = record_bytes(batch)
         if header.record_count == header.last_offset_delta + 1:
             deltas = range(header.record_count)
-            return _Unpacked(records, deltas, record_ends(records, header.record_count))
-        scan = scan_keys(records, header.record_count, last_offset_delta=header.last_offset_delta)
+            return _Unpacked(records, deltas, record_ends(header, records))
+        scan = scan_keys(header, records)
     except OttlaError:
         return None
     return _Unpacked(records, scan.offset_deltas, scan.ends)

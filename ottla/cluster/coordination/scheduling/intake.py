@@ -25,7 +25,8 @@ from ottla.cluster.replicas.partitions.data_directory import Use
 from ottla.common.record.batch import CODEC_MASK, BatchHeader, RecordBatch
 from ottla.common.record.builder import Headers
 from ottla.common.record.key_hash import placement_for
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record
 from ottla.common.record.schedule_headers import Scheduling, parse_request
 from ottla.common.record.validation import check_client_batch
 from ottla.common.runtime.logging import Event, emit

@@ -27,7 +27,7 @@ from ottla.cluster.coordination.coordinator.log import GroupLog, GroupLogContext
 from ottla.cluster.replicas.erasure.progress import first_unapplied
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.record.batch import RecordBatch, split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.scheduled_records import payload_of
 from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.common.runtime.scheduler import Work, give_way

@@ -17,7 +17,8 @@ from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.serving.access.authorizer import Authorizer
 from ottla.common.record.batch import RecordBatch, crc_matches
 from ottla.common.record.builder import Headers
-from ottla.common.record.records import iterate_records, rejecting_undecodable
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import rejecting_undecodable
 from ottla.common.runtime.memory import decompression_slots
 from ottla.common.security.access import AccessRules
 from ottla.model.acls import Operation, Resource, ResourceType

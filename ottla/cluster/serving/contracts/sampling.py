@@ -97,7 +97,8 @@ class Sampler:
         )
         read = await self._call(partition, call)
         chunk = await self._decoder.decode(partition, read.batches, read.offset, read.next_offset)
-        return chunk.records[-RECORDS_SAMPLED:]
+        count = len(chunk.records)
+        return list(chunk.records.part(max(0, count - RECORDS_SAMPLED), count))
 
     async def _call[T](self, partition: TopicPartition, call: Call[T]) -> T:
         peers = self._peers()

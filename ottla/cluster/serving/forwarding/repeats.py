@@ -12,7 +12,7 @@ from contextlib import suppress
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.errors import (
     OffsetNotAvailableError,
     OffsetOutOfRangeError,

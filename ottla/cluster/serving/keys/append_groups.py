@@ -77,8 +77,7 @@ def independent(members: Iterable[Member]) -> list[Member]:
             map(stand_in, member.conditions)
         ):
             chosen[header.producer_id] = member
-            records, count = bytes(member.batch.records), header.record_count
-            written.update(scan_keys(records, count, last_offset_delta=count - 1).keys)
+            written.update(scan_keys(header, bytes(member.batch.records)).keys)
     return list(chosen.values())
 
 

@@ -20,7 +20,7 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.keys.index import KeyIndex
 from ottla.cluster.serving.keys.records import RecordReader
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import picking_records
+from ottla.common.record.reader import picking_records
 from ottla.common.runtime.files import Buffer
 from ottla.common.runtime.scheduler import give_way
 from ottla.model.keys import KEY_RESPONSE_BYTES_MAX, LISTED_KEYS_MAX

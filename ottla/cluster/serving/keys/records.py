@@ -15,7 +15,8 @@ from typing import Final
 from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.builder import size_upper_bound
-from ottla.common.record.records import Record, picking_records, record_bytes
+from ottla.common.record.reader import picking_records
+from ottla.common.record.records import Record, record_bytes
 from ottla.common.runtime.decoding import INLINE_BYTES_MAX, decode_on_thread
 from ottla.common.runtime.files import Buffer
 from ottla.common.runtime.memory import memory_budget

@@ -12,7 +12,7 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.cluster.serving.forwarding.copy_gate import CopyGate
 from ottla.common.erasing.origins import origins_in
 from ottla.common.record.batch import RecordBatch
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.derived_topics import has_results
 from ottla.model.errors import OriginErasedError
 

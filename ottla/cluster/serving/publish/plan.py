@@ -4,7 +4,7 @@ The leader's checks are made here first, with the same functions. So an invalid 
 request before anything is appended, and does not fail a batch that other requests share.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 from zlib import crc32
 
@@ -34,6 +34,9 @@ PUBLISHER_NAME_BYTES_MAX: Final = 255
 BATCH_BYTES_MAX: Final = 512 * KIB
 """The size of a shared batch, if the topic allows that much."""
 
+INLINE_KEY_BYTES_MAX: Final = 4 * KIB
+"""Longer keys are hashed on a thread; interpreted, this many bytes take half a millisecond."""
+
 STICKY_MS: Final = 10
 """Unnumbered records without a key go to one partition for this long, so they share batches."""
 
@@ -53,40 +56,76 @@ class Plan:
     ) -> None:
         self.topic: Final = topic
         self.settings: Final = settings
-        self.wall_ms: Final = clock.wall_ms()
+        self.wall_ms: Final[int] = clock.wall_ms()
         self._clock = clock
         self.chunks: Final[list[Chunk]] = []
         self.record_count = 0
         self.size_bytes = 0
         rules = settings.rules
-        self._topic_bytes_max = min(rules.max_message_bytes, rules.segment_bytes) - HEADER_BYTES
-        self._batch_bytes_max = min(BATCH_BYTES_MAX, self._topic_bytes_max)
-        self.keyless_partition: int | None = None
+        self._topic_bytes_max: int = (
+            min(rules.max_message_bytes, rules.segment_bytes) - HEADER_BYTES
+        )
+        self._batch_bytes_max: int = min(BATCH_BYTES_MAX, self._topic_bytes_max)
+        self._publication = publication
+        self._partition: int | None = publication.partition
+        self.partition_count: Final[int] = publication.partition_count or len(topic.partitions)
+        self._keyless_partition: int | None = None
         """Chosen for the first record without a key."""
         self.placement: Placement | None = None
         """Chosen for the first record with a key."""
+        self.unplaced: RecordToPublish | None = None
+        """The record at which :meth:`add_some` has stopped, because its partition needs a wait."""
+        self._has_key_index: bool = settings.has_key_index
         self._is_numbered = bool(publication.publisher)
         self._open: dict[int, Chunk] = {}
         self._unchecked: list[EncodedRecord] = []
-        self._needs_check = settings.is_compacted or bool(settings.parts_with_schema)
+        self._needs_check = bool(settings.is_compacted or settings.parts_with_schema)
 
     @property
     def quota_bytes(self) -> int:
         """About the size of the records in batches, which is what a producer's quota counts."""
         return HEADER_BYTES + self.size_bytes - self.record_count * _OVERESTIMATE_BYTES
 
+    def add_some(self, records: Iterator[RecordToPublish], units: int) -> int:
+        """Add records for about ``units`` of work, and return the units that are left."""
+        for record in records:
+            partition = self._partition_of(record.key)
+            if partition is None:
+                self.unplaced = record
+                break
+            units -= self.add(record, partition)
+            if units <= 0:
+                break
+        return units
+
+    def _partition_of(self, key: bytes | None) -> int | None:
+        placement = self.placement
+        if key is not None and placement is None:
+            return None
+        if self._partition is not None:
+            return self._partition
+        if key is not None and placement is not None:
+            return (
+                placement(key, self.partition_count) if len(key) <= INLINE_KEY_BYTES_MAX else None
+            )
+        if self._keyless_partition is None:
+            self._keyless_partition = choose_keyless_partition(
+                self._publication, self.topic, wall_ms=self.wall_ms
+            )
+        return self._keyless_partition
+
     def add(self, record: RecordToPublish, partition: int) -> int:
         """Add the next record, and return the units of work that it costs."""
-        index = self.record_count
+        index, headers = self.record_count, record.headers
         if index == PUBLISH_RECORDS_MAX:
             raise InvalidRequestError(
                 f"the request has more than {PUBLISH_RECORDS_MAX} records; send fewer at a time"
             )
-        if len(record.headers) > PUBLISH_HEADERS_MAX:
+        if len(headers) > PUBLISH_HEADERS_MAX:
             raise InvalidRecordError(
                 f"record {index} has more than {PUBLISH_HEADERS_MAX} headers; send fewer"
             )
-        if self.settings.has_key_index:  # before any partition of the request is written
+        if self._has_key_index:  # before any partition of the request is written
             count = len(self.topic.partitions)
             if rejection := key_rejection(record.key, partition, count):
                 raise InvalidRecordError(f"record {index}: {rejection}")
@@ -94,7 +133,7 @@ class Plan:
             timestamp_ms = self.wall_ms
         else:
             self._needs_check = True
-        fields = encode_fields(record.key, record.value, record.headers)
+        fields = encode_fields(record.key, record.value, headers)
         encoded, size_bytes = (fields, timestamp_ms), PREFIX_BYTES_MAX + len(fields)
         if size_bytes > self._topic_bytes_max:
             self.check_size(_filled([encoded]).size_bytes)
@@ -114,7 +153,7 @@ class Plan:
         self.size_bytes += size_bytes
         self.record_count = index + 1
         self._unchecked.append(encoded)
-        return 1 + len(record.headers) + size_bytes // KIB
+        return 1 + len(headers) + size_bytes // KIB
 
     def published(self) -> Published:
         """Return the request's result, once all its chunks are committed."""

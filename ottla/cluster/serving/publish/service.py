@@ -25,7 +25,7 @@ from ottla.cluster.serving.forwarding.partition_queue import builder_for
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.cluster.serving.publish.growth import FirstAttempts
 from ottla.cluster.serving.publish.memory import PublishMemory
-from ottla.cluster.serving.publish.plan import Plan, check_fields, choose_keyless_partition
+from ottla.cluster.serving.publish.plan import INLINE_KEY_BYTES_MAX, Plan, check_fields
 from ottla.cluster.serving.publish.stream import BrokerPublishStream, Prepared
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
@@ -40,29 +40,23 @@ from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model import dead_letters
 from ottla.model.contract import Contract, NewKey
 from ottla.model.errors import InvalidRequestError, MessageTooLargeError, RequestTimedOutError
-from ottla.model.limits import KIB
 from ottla.model.publishers import publisher_id
 from ottla.model.replacing import replace
 
 FIRST_SLICE_UNITS: Final = 16
 """A request with less work than this is small. A unit is the handling of one small record."""
 
-SLICE_UNITS: Final = 100
+SLICE_UNITS: Final = 400
 """The work on a large request after which it may give way."""
 
 LARGE_REQUESTS_MAX: Final = 4
 """Requests of several slices that are decoded at a time; their memory is not counted yet."""
-
-INLINE_KEY_BYTES_MAX: Final = 4 * KIB
-"""Longer keys are hashed on a thread; this many bytes take a third of a millisecond."""
 
 RECORD_MEMORY_BYTES: Final = 250
 """The Python objects of a queued record, in addition to its bytes."""
 
 CHUNK_MEMORY_BYTES: Final = 1_500
 """The Python objects of a chunk and its request."""
-
-_KEY_BYTES_PER_UNIT: Final = 16
 
 
 class Following(NamedTuple):
@@ -182,6 +176,8 @@ class BrokerPublishService:
         deadline: Deadline,
     ) -> Plan:
         topic = plan.topic
+        if topic.name.startswith(dead_letters.TOPIC_PREFIX):
+            records = self._checked_letters(topic.name, records)
         add_slice = partial(self._add_slice, publication, plan, records, deadline)
         is_complete = await add_slice(FIRST_SLICE_UNITS)
         if not plan.record_count:
@@ -196,6 +192,13 @@ class BrokerPublishService:
         if publication.publisher:
             await self._build_numbered(publication, plan)
         return plan
+
+    def _checked_letters(
+        self, topic: str, records: Iterator[RecordToPublish]
+    ) -> Iterator[RecordToPublish]:
+        for record in records:
+            self._targets.check_record(topic, record)
+            yield record
 
     async def _encoded(
         self, publication: Publication, contract: Contract
@@ -240,34 +243,29 @@ class BrokerPublishService:
         units: int,
     ) -> bool:
         """Add records for about ``units`` of work; return whether they were the last."""
-        count = publication.partition_count or len(plan.topic.partitions)
-        has_dead_letters = plan.topic.name.startswith(dead_letters.TOPIC_PREFIX)
-        for record in records:
-            if has_dead_letters:
-                self._targets.check_record(plan.topic.name, record)
-            key, partition = record.key, publication.partition
-            if key is not None and plan.placement is None:
-                plan.placement = await self._placement(publication, key, deadline)
-            if partition is not None:
-                pass
-            elif key is None or (placement := plan.placement) is None:
-                if (partition := plan.keyless_partition) is None:
-                    partition = plan.keyless_partition = choose_keyless_partition(
-                        publication, plan.topic, wall_ms=plan.wall_ms
-                    )
-            elif len(key) <= INLINE_KEY_BYTES_MAX:
-                partition = placement(key, count)
-                units -= len(key) // _KEY_BYTES_PER_UNIT
-            else:
-                partition = await asyncio.to_thread(placement, key, count)
-            units -= plan.add(record, partition)
-            if units <= 0:
-                break
+        units = plan.add_some(records, units)
+        while (record := plan.unplaced) is not None:
+            partition = await self._partition_of(publication, plan, record.key or b"", deadline)
+            plan.unplaced, units = None, units - plan.add(record, partition)
+            if units > 0:
+                units = plan.add_some(records, units)
         if plan.settings.parts_with_schema:
             await self._check_with_schemas(plan)
         else:
             plan.check_records(None)
         return units > 0
+
+    async def _partition_of(
+        self, publication: Publication, plan: Plan, key: bytes, deadline: Deadline
+    ) -> int:
+        """Place the first key of a request, or a long one."""
+        if plan.placement is None:
+            plan.placement = await self._placement(publication, key, deadline)
+        if publication.partition is not None:
+            return publication.partition
+        if len(key) > INLINE_KEY_BYTES_MAX:
+            return await asyncio.to_thread(plan.placement, key, plan.partition_count)
+        return plan.placement(key, plan.partition_count)
 
     async def _check_with_schemas(self, plan: Plan) -> None:
         catch_up = self._catch_up

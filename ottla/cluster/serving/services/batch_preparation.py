@@ -13,7 +13,8 @@ from typing import Final
 
 from ottla.cluster.replicas.partitions.settings import PartitionSettings
 from ottla.common.record.batch import CODEC_MASK, BatchHeader, RecordBatch, crc_matches
-from ottla.common.record.records import Record, iterate_records, rejecting_undecodable
+from ottla.common.record.reader import iterate_records
+from ottla.common.record.records import Record, rejecting_undecodable
 from ottla.common.record.rewriting import recompressed
 from ottla.common.record.validation import RecordCheck, checking_records, need_records, run_to_end
 from ottla.common.runtime.clock import BrokerClock

@@ -1,16 +1,14 @@
-"""Decodes batches into records for subscriptions, in turns that leave the event loop to others."""
+"""Checks and packs records for subscriptions, in turns that leave the event loop to others."""
 
 import asyncio
-from array import array
-from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
 from concurrent.futures import Executor
-from itertools import accumulate
-from operator import itemgetter
 from typing import Final
 
+from msgspec import Struct
+
 from ottla.common.record.batch import RecordBatch, iterate_batches
-from ottla.common.record.records import Record, iterate_records
+from ottla.common.record.packed import PackedRecords, Packer
+from ottla.common.record.reader import RecordReader, reader_of
 from ottla.common.runtime.memory import decompression_slots
 from ottla.common.runtime.scheduler import give_way
 from ottla.model.errors import (
@@ -20,69 +18,24 @@ from ottla.model.errors import (
     OttlaError,
 )
 from ottla.model.ids import TopicPartition
-from ottla.model.limits import DECODED_RECORD_BYTES_MAX, KIB, MIB
+from ottla.model.limits import KIB, MIB
 
 CHUNK_BYTES_MAX: Final = 8 * MIB
 """Decoded records of one read. The rest of a batch that expands further is read again."""
 
-_STEP_BYTES: Final = 32 * KIB
-"""Decoded between two looks at the time: about a hundred small records."""
+_STEP_BYTES: Final = 256 * KIB
+"""Packed between two looks at the time: about five hundred small records."""
 
 INLINE_DECOMPRESSED_BYTES_MAX: Final = 1 * MIB
 """A batch that expands further is decompressed on a thread, one at a time."""
 
 
-_RECORD_OVERHEAD_BYTES: Final = 200
-_HEADER_OVERHEAD_BYTES: Final = 128
-"""Both cover the memory of the decoded objects, and exceed their size in any response."""
-
-_OFFSET: Final = itemgetter(0)
-
-
-def size_of(record: Record) -> int:
-    """Return how much a record counts towards the limits of memory and of a response."""
-    size_bytes = _RECORD_OVERHEAD_BYTES + len(record.key or b"") + len(record.value or b"")
-    for name, header_value in record.headers:
-        size_bytes += _HEADER_OVERHEAD_BYTES + len(name.encode()) + len(header_value or b"")
-    return size_bytes
-
-
-class Chunk:
+class Chunk(Struct, frozen=True, eq=False):
     """The records of a partition from ``offset`` up to ``next_offset``."""
 
-    __slots__ = ("_sizes", "next_offset", "offset", "records")
-
-    def __init__(self, offset: int) -> None:
-        self.offset: Final = offset
-        self.next_offset = offset
-        self.records: Final[list[Record]] = []
-        self._sizes = array("q", (0,))
-        """The size of all records before each index."""
-
-    @property
-    def size_bytes(self) -> int:
-        """The size of all records."""
-        return self._sizes[-1]
-
-    def extend(self, records: list[Record], sizes: list[int]) -> None:
-        """Append records, each with its size."""
-        if records:
-            self.records.extend(records)
-            self._sizes.extend(accumulate(sizes, initial=self._sizes.pop()))
-            self.next_offset = records[-1].offset + 1
-
-    def index_of(self, offset: int) -> int:
-        """Return the index of the first record at or after an offset."""
-        return bisect_left(self.records, offset, key=_OFFSET)
-
-    def bytes_between(self, first_index: int, end_index: int) -> int:
-        """Return the size of some records."""
-        return self._sizes[end_index] - self._sizes[first_index]
-
-    def end_within(self, first_index: int, *, max_records: int, max_bytes: int) -> int:
-        """Return the end index of the records from ``first_index`` on that fit both limits."""
-        fitting = bisect_right(self._sizes, self._sizes[first_index] + max_bytes) - 1
-        return max(first_index, min(fitting, first_index + max_records))
+    offset: int
+    next_offset: int
+    records: PackedRecords
 
 
 class Decoder:
@@ -100,78 +53,50 @@ class Decoder:
         Raises :exc:`InvalidRecordError` or :exc:`MessageTooLargeError` if the first one cannot be
         delivered. A later one only ends the chunk.
         """
-        decoding = _Decoding(Chunk(offset), end_offset)
-        chunk = decoding.chunk
+        packer, failure = Packer(offset, end_offset, CHUNK_BYTES_MAX), None
         try:
             for batch in iterate_batches(batches):
                 header = batch.header
-                is_wanted = header.base_offset + header.last_offset_delta >= offset
-                if is_wanted and not header.is_control and not await self._add(decoding, batch):
-                    return chunk
+                is_wanted = header.last_offset >= offset and header.base_offset < end_offset
+                if is_wanted and not header.is_control:
+                    await self._add(packer, batch)
+                if packer.is_full():
+                    break
         except OttlaError as error:
-            if chunk.records:
-                return chunk
-            kind = type(error) if isinstance(error, MessageTooLargeError) else InvalidRecordError
-            raise kind(
-                f"{topic_partition} cannot be delivered from offset {offset}: {error}; continue "
-                "at a later offset"
-            ) from None
-        chunk.next_offset = end_offset
-        return chunk
+            failure = _undeliverable(topic_partition, offset, error)
+        records = packer.packed()
+        if failure is None and not packer.is_full():
+            return Chunk(offset, end_offset, records)
+        if failure is not None and not records:
+            raise failure
+        return Chunk(offset, records.offset_at(len(records) - 1) + 1, records)
 
-    async def _add(self, decoding: _Decoding, batch: RecordBatch) -> bool:
-        if batch.header.base_offset >= decoding.end_offset:
-            return True
+    async def _add(self, packer: Packer, batch: RecordBatch) -> None:
         try:
-            records = iterate_records(batch, decompressed_bytes_max=INLINE_DECOMPRESSED_BYTES_MAX)
+            reader = reader_of(batch, decompressed_bytes_max=INLINE_DECOMPRESSED_BYTES_MAX)
         except CorruptMessageError:
             async with self._large:
                 loop = asyncio.get_running_loop()
-                records = await loop.run_in_executor(self._threads, _expanded, batch)
+                reader = await loop.run_in_executor(self._threads, _expanded, batch)
                 await give_way()
-                return await decoding.add(records)
-        return await decoding.add(records)
+                await _add_in_steps(packer, reader)
+        else:
+            await _add_in_steps(packer, reader)
 
 
-def _expanded(batch: RecordBatch) -> Iterator[Record]:
+def _expanded(batch: RecordBatch) -> RecordReader:
     with decompression_slots():
-        return iterate_records(batch)
+        return reader_of(batch)
 
 
-class _Decoding:
-    """One chunk that is being filled."""
+async def _add_in_steps(packer: Packer, reader: RecordReader) -> None:
+    while packer.add_step(reader, _STEP_BYTES):
+        await give_way()
 
-    def __init__(self, chunk: Chunk, end_offset: int) -> None:
-        self.chunk: Final = chunk
-        self.end_offset: Final = end_offset
-        self._step_bytes = 0
 
-    async def add(self, records: Iterator[Record]) -> bool:
-        """Add the wanted records of one batch; return whether the chunk has room for more."""
-        chunk, end_offset = self.chunk, self.end_offset
-        offset, room_bytes = chunk.offset, CHUNK_BYTES_MAX - chunk.size_bytes
-        wanted: list[Record] = []
-        sizes: list[int] = []
-        try:
-            for record in records:
-                if record.offset >= end_offset:
-                    break
-                size_bytes = size_of(record)
-                if record.offset >= offset:
-                    if size_bytes > DECODED_RECORD_BYTES_MAX:
-                        raise MessageTooLargeError(
-                            f"the record at offset {record.offset} has {size_bytes} bytes, and the "
-                            f"limit is {DECODED_RECORD_BYTES_MAX}"
-                        )
-                    wanted.append(record)
-                    sizes.append(size_bytes)
-                    room_bytes -= size_bytes
-                    if room_bytes <= 0:
-                        return False
-                self._step_bytes += size_bytes
-                if self._step_bytes >= _STEP_BYTES:
-                    self._step_bytes = 0
-                    await give_way()
-        finally:
-            chunk.extend(wanted, sizes)
-        return True
+def _undeliverable(topic_partition: TopicPartition, offset: int, error: OttlaError) -> OttlaError:
+    kind = type(error) if isinstance(error, MessageTooLargeError) else InvalidRecordError
+    return kind(
+        f"{topic_partition} cannot be delivered from offset {offset}: {error}; continue at a later "
+        "offset"
+    )

@@ -216,7 +216,7 @@ class Feeds:
         if chunk.next_offset > chunk.offset:
             insort(feed.chunks, chunk, key=_OFFSET)
             self._cached.append((self._clock.now_ms() + CHUNK_KEPT_MS, feed, chunk))
-            self.cached_bytes += chunk.size_bytes + _CHUNK_OVERHEAD_BYTES
+            self.cached_bytes += chunk.records.size_bytes() + _CHUNK_OVERHEAD_BYTES
             self._evict()
 
     def _evict(self) -> None:
@@ -226,6 +226,6 @@ class Feeds:
         ):
             _, feed, chunk = cached.popleft()
             feed.chunks.remove(chunk)
-            self.cached_bytes -= chunk.size_bytes + _CHUNK_OVERHEAD_BYTES
+            self.cached_bytes -= chunk.records.size_bytes() + _CHUNK_OVERHEAD_BYTES
         if cached:
             self._expiry.ring_by(cached[0][0] + CHUNK_KEPT_MS // 10)

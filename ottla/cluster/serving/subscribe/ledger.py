@@ -17,8 +17,6 @@ from collections.abc import Callable, Hashable, Sequence
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
-from ottla.common.record.records import Record
-
 EXPIRED_RANGES_MAX: Final = 1_000
 """Ranges of expired numbers that are kept apart. All numbers before them count as expired."""
 
@@ -101,18 +99,18 @@ class Ledger[Lane: Hashable]:
         """
         return self._oldest_since_ms + self._ack_timeout_ms if self.runs else None
 
-    def deliver(self, lane: Lane, records: Sequence[Record], now_ms: int) -> None:
-        """Number records of one lane, whose offsets ascend."""
-        count = len(records)
+    def deliver(self, lane: Lane, offsets: Sequence[int], now_ms: int) -> None:
+        """Number the records of one lane that have these ascending offsets."""
+        count = len(offsets)
         assert 0 < count <= self.room, (count, self.room)
         if not self.runs:
             self._oldest_since_ms = now_ms
         starts = [0]
-        if records[-1].offset - records[0].offset >= count:
-            starts += (i for i in range(1, count) if records[i].offset != records[i - 1].offset + 1)
+        if offsets[-1] - offsets[0] >= count:
+            starts += (i for i in range(1, count) if offsets[i] != offsets[i - 1] + 1)
         number = self.next_number
         for start, end in zip(starts, [*starts[1:], count], strict=True):
-            self.runs.append(Run(number + start, number + end, lane, records[start].offset))
+            self.runs.append(Run(number + start, number + end, lane, offsets[start]))
         self.next_number += count
         self.room -= count
         self._budget.count(runs=len(starts))

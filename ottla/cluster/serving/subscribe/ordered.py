@@ -275,7 +275,8 @@ class OrderedSubscription(GroupSubscription[int]):
         max_records = min(max_records, self._records_allowed())
         parts, size_bytes = self._reader.take(max_records=max_records, max_bytes=max_bytes)
         for part in parts:
-            self._ledger.deliver(part.partition, part.records, self._shared.clock.now_ms())
+            offsets = part.records.list_offsets()
+            self._ledger.deliver(part.partition, offsets, self._shared.clock.now_ms())
         return parts, size_bytes
 
     def _let_go(self) -> None:

@@ -128,8 +128,8 @@ class PlainSubscription(BaseSubscription):
     def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
         if not (parts and self._reader.has_company(parts[0].partition)):
             return Delivery(parts=parts, position=self._position())
-        # A record object belongs to one feed, and the kept delivery keeps its identity in use.
-        taken = frozenset([(id(part.records[0]), len(part.records)) for part in parts])
+        all_records = (part.records for part in parts)
+        taken = frozenset([(each.source, each.offset_at(0), len(each)) for each in all_records])
         key = taken, b"".join(self._varints), self._epochs
         delivery = self._shared.deliveries.get(key)
         if delivery is None:

@@ -22,13 +22,13 @@ from ottla.cluster.api.subscribe import (
     SubscribeRequest,
 )
 from ottla.cluster.serving.subscribe import calls
-from ottla.cluster.serving.subscribe.decoding import size_of
 from ottla.cluster.serving.subscribe.demand import Demand, in_order
 from ottla.cluster.serving.subscribe.grouped import GroupSubscription, Identity
 from ottla.cluster.serving.subscribe.ledger import Run
 from ottla.cluster.serving.subscribe.options import reason_of
 from ottla.cluster.serving.subscribe.peers import new_backoff, timed
 from ottla.cluster.serving.subscribe.subscription import Shared, SubscriptionClosedError
+from ottla.common.record.packed import pack, size_of
 from ottla.common.record.records import Record
 from ottla.model.errors import (
     BrokerNotAvailableError,
@@ -260,8 +260,8 @@ class QueueSubscription(GroupSubscription[_Lane]):
                 break
             ready.popleft()
             size_bytes += size_of(record)
-            self._ledger.deliver(lane, (record,), now_ms)
-            parts.append(DeliveredRecords(lane.partition, (record,), delivery_count))
+            self._ledger.deliver(lane, (record.offset,), now_ms)
+            parts.append(DeliveredRecords(lane.partition, pack((record,)), delivery_count))
         if self._renewal_due_ms is None:
             self._renewal_due_ms = now_ms + self._renewal_interval_ms
         self._timer.ring_by(self._renewal_due_ms)

@@ -111,7 +111,8 @@ class TopicReader:
 
     def next_bytes(self) -> int:
         """Start the reads that are needed; return the next record's size, or 0 if there is none."""
-        size_bytes = next((chunk.bytes_between(i, i + 1) for _, chunk, i in self._ready()), 0)
+        sizes = (chunk.records.bytes_between(at, at + 1) for _, chunk, at in self._ready())
+        size_bytes = next(sizes, 0)
         while self._queued and len(self._ahead) < READ_AHEAD_CHUNKS_MAX:
             cursor = next(iter(self._queued))
             del self._queued[cursor]
@@ -125,17 +126,20 @@ class TopicReader:
         parts: list[DeliveredRecords] = []
         size_bytes = 0
         for cursor, chunk, first in self._ready():
-            end = chunk.end_within(first, max_records=max_records, max_bytes=max_bytes - size_bytes)
+            records = chunk.records
+            end = records.end_within(
+                first, max_records=max_records, max_bytes=max_bytes - size_bytes
+            )
             if end == first:
                 break
-            parts.append(DeliveredRecords(cursor.partition, chunk.records[first:end]))
-            size_bytes += chunk.bytes_between(first, end)
+            parts.append(DeliveredRecords(cursor.partition, records.part(first, end)))
+            size_bytes += records.bytes_between(first, end)
             max_records -= end - first
-            if end == len(chunk.records):
+            if end == len(records):
                 self._finish_chunk(cursor)
                 self._move(cursor, chunk.next_offset)
             else:
-                self._move(cursor, chunk.records[end].offset)
+                self._move(cursor, records.offset_at(end))
             del self._due[cursor]
             self._due[cursor] = None
             if not max_records or len(parts) == DUE_CURSORS_PER_DELIVERY_MAX:
@@ -166,7 +170,7 @@ class TopicReader:
             cursor = next(iter(self._due))
             feed, offset = cursor.feed, cursor.offset
             chunk = self._held.get(cursor) or (None if cursor.is_new else feed.cached(offset))
-            if chunk is not None and (index := chunk.index_of(offset)) < len(chunk.records):
+            if chunk is not None and (index := chunk.records.index_of(offset)) < len(chunk.records):
                 if self._owner.is_receiving:
                     self._held[cursor] = chunk
                 yield cursor, chunk, index

@@ -40,6 +40,7 @@ from ottla.cluster.serving.subscribe.queued import QueueSubscription
 from ottla.cluster.serving.subscribe.relay import Handlers
 from ottla.cluster.serving.subscribe.subscription import BaseSubscription, Shared, Throttle
 from ottla.common.record import subscription_ids as ids
+from ottla.common.record.packed import pack
 from ottla.common.record.records import Record
 from ottla.common.runtime.deadline_timer import DeadlineTimer
 from ottla.common.runtime.response_memory import Reservation
@@ -310,7 +311,7 @@ class BrokerSubscribeService:
         return Delivery(
             parts=[
                 DeliveredRecords(
-                    part.partition, [Record(*one) for one in part.records], part.delivery_count
+                    part.partition, pack(Record(*one) for one in part.records), part.delivery_count
                 )
                 for part in polled.parts
             ],

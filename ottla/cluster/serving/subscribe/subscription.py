@@ -23,12 +23,12 @@ from ottla.cluster.api.subscribe import (
     SubscribeRequest,
 )
 from ottla.cluster.serving.subscribe.calls import FindOffset
-from ottla.cluster.serving.subscribe.decoding import Decoder, size_of
+from ottla.cluster.serving.subscribe.decoding import Decoder
 from ottla.cluster.serving.subscribe.feeds import Feeds
 from ottla.cluster.serving.subscribe.ledger import LedgerBudget
 from ottla.cluster.serving.subscribe.peers import Peers
 from ottla.cluster.serving.subscribe.queue_setup import QueueSetup
-from ottla.common.record.records import Record
+from ottla.common.record.packed import RECORD_OVERHEAD_BYTES
 from ottla.common.runtime.bounded_map import for_each
 from ottla.common.runtime.clock import Clock
 from ottla.common.runtime.response_memory import Reservation
@@ -50,7 +50,6 @@ SHARED_DELIVERIES_BYTES_MAX: Final = 1 * MIB
 """Records of deliveries that a broker keeps, with their encodings, for further subscriptions."""
 
 _RECORD_COST_US: Final = 5
-_RECORD_OVERHEAD_BYTES: Final = size_of(Record(0, 0, None, None, ()))
 
 
 class Shared(Struct, frozen=True, kw_only=True):
@@ -95,8 +94,8 @@ class Throttle:
             return
         count = delivery.record_count
         if (rate := self._quotas.consumer_rate(*self._names, [self._topic])) is not None:
-            size_bytes = sum(sum(map(size_of, part.records)) for part in delivery.parts)
-            rate.spend([(self._topic, size_bytes - count * (_RECORD_OVERHEAD_BYTES - 10))])
+            size_bytes = sum(part.records.size_bytes() for part in delivery.parts)
+            rate.spend([(self._topic, size_bytes - count * (RECORD_OVERHEAD_BYTES - 10))])
         if (time_rate := self._quotas.time_rate(*self._names)) is not None:
             time_rate.spend(count * _RECORD_COST_US)
 

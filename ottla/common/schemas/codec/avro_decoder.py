@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any, Final
 
-from ottla.common.record import varint
+from ottla.common.record.varint import VARLONG_BITS, read_signed
 from ottla.common.schemas.codec.base import (
     VALUE_BYTES,
     Budget,
@@ -125,11 +125,7 @@ class _Input(Budget):
 
     def long(self) -> int:
         try:
-            number = varint.ONE_BYTE_DECODED[self.data[self.position]]
-            if number is None:
-                number, self.position = varint.read_varlong(self.data, self.position)
-            else:
-                self.position += 1
+            number, self.position = read_signed(self.data, self.position, VARLONG_BITS)
         except IndexError:
             raise SchemaMismatchError("the data ends too early") from None
         except InvalidRecordError as error:

@@ -93,9 +93,9 @@ def split_message_path(body: bytes) -> tuple[Sequence[int], bytes]:
         return (0,), body[1:]
     indexes = []
     try:
-        count, position = varint.read_varint(body, 0)
+        count, position = varint.read_signed(body, 0, varint.VARINT_BITS)
         for _ in range(count if count <= DEPTH_MAX else 0):
-            index, position = varint.read_varint(body, position)
+            index, position = varint.read_signed(body, position, varint.VARINT_BITS)
             indexes.append(index)
     except IndexError, InvalidRecordError:
         indexes = []

@@ -10,9 +10,13 @@ from hypothesis import strategies as st
 from ottla.broker.http.api import encoding
 from ottla.broker.http.api.decoding import batch_records, decode_query, line_records, single_record
 from ottla.broker.http.api.messages import BATCH_ITEMS_MAX, PollQuery, RecordQuery
-from ottla.cli.records.record_json import decode_record, encode_record
+from ottla.cli.records.json_output import json_writer
+from ottla.cli.records.record_json import decode_record
+from ottla.client import ConsumerRecord
 from ottla.cluster.api.publish import PUBLISH_RECORDS_MAX, RecordToPublish
 from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
+from ottla.common.record.batch import TimestampType
+from ottla.common.record.packed import pack
 from ottla.common.record.records import Record
 from ottla.common.record.subscription_ids import decode_position, join_offsets
 from ottla.common.record.varint import encode
@@ -56,7 +60,9 @@ def record_events(*arguments):
 
 def delivery(*records, partitions=1):
     position = join_offsets(b"topic", [encode(len(records))] + [encode(0)] * (partitions - 1))
-    return Delivery(parts=[DeliveredRecords(0, records)] if records else [], position=position)
+    return Delivery(
+        parts=[DeliveredRecords(0, pack(records))] if records else [], position=position
+    )
 
 
 def record(value=b"v", key=None, headers=(), offset=0):
@@ -231,7 +237,9 @@ def test_polled_records_are_copied_exactly_by_a_batch_and_by_the_command_line(fo
 def test_output_of_the_command_line_is_copied_exactly_by_a_batch():
     for value in AWKWARD:
         place = {"topic": "web", "partition": 1, "offset": 2, "timestamp_ms": 1_767_225_600}
-        line = encode_record(**place, key=value, value=value, headers=(("h", value),))
+        content = {"key": value, "value": value, "headers": (("h", value),)}
+        record = ConsumerRecord(**place, **content, timestamp_type=TimestampType.CREATE_TIME)
+        line = json_writer([record], {}).decode()
 
         (posted,) = batch_records(b'{"records": [%b]}' % line.encode())
 

@@ -9,7 +9,7 @@ import pytest
 
 from ottla.common.record.batch import split_batches, with_header
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.wire.messages import share_acknowledge, share_fetch
 from ottla.common.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,

@@ -12,7 +12,7 @@ from ottla.cluster.coordination.delivery.windows import WindowCache
 from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.common.config.brokers.share_settings import ShareSettings
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.coordinator.share.partition_state import PartitionState
 from ottla.model.errors import CoordinatorNotAvailableError, GroupIdNotFoundError, OttlaError
 from ottla.model.ids import TopicPartition

@@ -131,7 +131,7 @@ async def test_markers_are_never_delivered_and_aborted_records_only_if_wanted(
 
 async def test_offsets_that_compaction_emptied_are_not_acquired(sharing):
     (whole,) = split_batches(jobs(5))
-    ends = record_ends(record_bytes(whole), 5)
+    ends = record_ends(whole.header, record_bytes(whole))
     parts = [(ends[0], ends[1]), (ends[2], ends[3])]
     compacted = with_records(whole, record_bytes(whole), parts, horizon_ms=None)
     await append_unchecked(sharing, compacted, gap(0, 10, leader_epoch=0), whole)

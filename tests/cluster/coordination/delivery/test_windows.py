@@ -29,7 +29,7 @@ def at(offset, count, size_bytes=300, **options):
 
 
 def compacted(whole, *kept):
-    ends = [0, *record_ends(record_bytes(whole), whole.header.record_count)]
+    ends = [0, *record_ends(whole.header, record_bytes(whole))]
     parts = [(ends[each], ends[each + 1]) for each in kept]
     return with_records(whole, record_bytes(whole), parts, horizon_ms=None)
 

@@ -10,7 +10,7 @@ from ottla.cluster.serving.forwarding.copy_gate import HOLD_MS
 from ottla.common.record.batch import HEADER_BYTES, split_batches, with_header
 from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.errors import (
     MessageTooLargeError,

@@ -13,7 +13,7 @@ from ottla.cluster.api.services import (
     SpecialPosition,
 )
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.files import Buffer
 from ottla.model.ids import Offset
 from tests.cluster.coordination.transactions.transactional_world import (

@@ -11,7 +11,7 @@ from ottla.cluster.replicas.archive.cutting import UploadJob, upload
 from ottla.cluster.replicas.archive.objects import ArchiveObjects
 from ottla.cluster.replicas.archive.reader import ArchiveReader
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.archive import Archive, ClusterArchive
 from ottla.model.ids import TopicPartition
 from ottla.model.replacing import replace

@@ -5,7 +5,7 @@ import pytest
 from ottla.cluster.replicas.archive.cutting import UploadJob, upload
 from ottla.cluster.replicas.archive.process import UploadProcess
 from ottla.common.record.batch import split_batches
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.posix import PosixFileSystem
 from ottla.model.errors import CorruptMessageError
 from ottla.model.replacing import replace

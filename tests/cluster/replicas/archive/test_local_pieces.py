@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from ottla.cluster.replicas.archive.local_pieces import local_piece
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.record.rewriting import gap
 from ottla.model.archive_repair import Piece
 from ottla.storage.chunks.batches import batches_in

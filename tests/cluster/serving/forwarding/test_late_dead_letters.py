@@ -5,7 +5,7 @@ import pytest
 from ottla.cluster.api.publish import Publication, RecordToPublish
 from ottla.cluster.api.subscribe import Acknowledgements, SubscribeRequest
 from ottla.cluster.serving.forwarding.copy_gate import HOLD_MS
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.model.erasure_requests import ErasureRequest, OffsetRange
 from ottla.model.errors import LeaderNotAvailableError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition

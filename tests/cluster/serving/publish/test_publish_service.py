@@ -24,7 +24,7 @@ from ottla.cluster.serving.services.client_rates import QuotaWindows
 from ottla.cluster.serving.services.quotas import BrokerQuotasService
 from ottla.common.record.batch import RecordBatch
 from ottla.common.record.key_hash import partition_for_key
-from ottla.common.record.records import iterate_records
+from ottla.common.record.reader import iterate_records
 from ottla.common.runtime.scheduler import SLICE_S, Scheduler
 from ottla.common.runtime.system_clock import SystemClock
 from ottla.model.errors import (

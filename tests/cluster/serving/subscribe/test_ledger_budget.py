@@ -3,7 +3,6 @@
 import pytest
 
 from ottla.cluster.serving.subscribe.ledger import Ledger, LedgerBudget
-from ottla.common.record.records import Record
 from tests.cluster.serving.subscribe.test_subscriptions_between_brokers import (
     GROUP,
     QUEUE,
@@ -15,7 +14,7 @@ from tests.simulation.small_cluster import running_cluster
 
 def ledger_with(budget, offsets):
     ledger = Ledger(window=100, ack_timeout_ms=1_000, budget=budget)
-    ledger.deliver(0, [Record(offset, 0, None, b"", ()) for offset in offsets], 0)
+    ledger.deliver(0, offsets, 0)
     return ledger
 
 

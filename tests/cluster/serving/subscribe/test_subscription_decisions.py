@@ -5,7 +5,6 @@ import pytest
 from ottla.cluster.serving.subscribe.demand import Demand
 from ottla.cluster.serving.subscribe.ledger import Ledger
 from ottla.cluster.serving.subscribe.progress import REVOCATION_SILENCE_MAX_MS, Progress
-from ottla.common.record.records import Record
 from ottla.common.record.subscription_ids import decode_position, encode_epochs, join_offsets
 from ottla.common.record.varint import encode
 from ottla.model.errors import InvalidRequestError
@@ -16,7 +15,7 @@ def delivered(*offsets):
     progress = Progress(ledger, ack_timeout_ms=100_000)
     progress.assign([0], 0)
     progress.start(progress.owned[0], offset=offsets[0], committed=offsets[0])
-    ledger.deliver(0, [Record(offset, 0, None, b"", ()) for offset in offsets], 0)
+    ledger.deliver(0, offsets, 0)
     progress.advance(0, offsets[-1] + 1)
     return ledger, progress
 

@@ -44,7 +44,6 @@ from ottla.broker.http.port.request import SMALL_BODY_BYTES, Request
 from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.keys import HistoryRange, KeyAppend, KeysService, KeyTopic
 from ottla.cluster.api.publish import PublishService, RecordToPublish
-from ottla.cluster.api.subscribe import DeliveredRecords, Delivery
 from ottla.common.record.records import Record
 from ottla.common.runtime.response_memory import Reservation, ResponseMemory
 from ottla.common.runtime.scheduler import paced
@@ -108,7 +107,7 @@ class KeyHandlers:
             )
         keys = await self._stored_keys(topic, [key.encode("latin-1") for key in query.key], query)
         unread, incarnation, size_bytes = Counter(keys), "", 0
-        parts: dict[bytes, DeliveredRecords] = {}
+        parts: dict[bytes, tuple[int, Record]] = {}
         with self._reservation() as reservation, ExitStack() as reads:
             while unread:
                 held = reads.enter_context(self._reservation())
@@ -118,7 +117,7 @@ class KeyHandlers:
                 for state in found.states:
                     count = unread.pop(state.key)
                     if state.record is not None:
-                        parts[state.key] = DeliveredRecords(state.partition, [state.record])
+                        parts[state.key] = state.partition, state.record
                         size_bytes += count * _size_bytes(state.record)
                 if size_bytes > MANY_KEYS_BYTES_MAX and len(keys) > 1:
                     raise MessageTooLargeError(
@@ -146,7 +145,7 @@ class KeyHandlers:
         with self._reservation() as reservation:
             at = KeyTopic(topic, "", query.timeout_ms, reservation)
             page = await self._service().history(at, wanted)
-            parts = [DeliveredRecords(page.partition, page.records)]
+            parts = [(page.partition, record) for record in page.records]
             records = await self._listed(page.incarnation, parts, query, reservation)
             body = _line(HistoryPage(records, page.has_more))
             await request.respond(200, charged(body, reservation, request))
@@ -182,8 +181,8 @@ class KeyHandlers:
         with self._reservation() as reservation:
             at = KeyTopic(topic, "", query.timeout_ms, reservation)
             page = await self._service().list_keys(at, query.cursor, query.max_keys)
-            records = [Record(0, 0, key, None, ()) async for key in paced(page.keys)]
-            found = await self._listed("", [DeliveredRecords(0, records)], query, reservation)
+            records = [(0, Record(0, 0, key, None, ())) async for key in paced(page.keys)]
+            found = await self._listed("", records, query, reservation)
             keys = [ListedKey(it.key, it.key_base64, it.key_decoded) async for it in paced(found)]
             body = _line(KeyList(keys, page.cursor or None))
             await request.respond(200, charged(body, reservation, request))
@@ -236,8 +235,7 @@ class KeyHandlers:
 
     async def _decoded(self, record: Record, reservation: Reservation) -> bytes | None:
         """Return the JSON of a value, if it names a schema."""
-        delivery = Delivery(parts=[DeliveredRecords(0, [record])], position="")
-        decoded = await self._converting().decode(delivery, ["value"], reservation)
+        decoded = await self._converting().decode([record], ["value"], reservation)
         if (found := decoded.get((0, "value"))) is not None and found.json is None:
             raise HttpRequestError(
                 406,
@@ -249,14 +247,16 @@ class KeyHandlers:
     async def _listed(
         self,
         incarnation: str,
-        parts: Sequence[DeliveredRecords],
+        parts: Sequence[tuple[int, Record]],
         query: ManyKeysQuery | HistoryQuery,
         reservation: Reservation,
     ) -> list[ReceivedRecord]:
-        delivery, decoded = Delivery(parts=parts, position=""), None
+        decoded = None
         if chosen := query.parts_with_schema:
-            decoded = await self._converting().decode(delivery, chosen, reservation)
-        records = [one async for one in paced(received_records(delivery, query.format, decoded))]
+            decoded = await self._converting().decode(
+                [each for _, each in parts], chosen, reservation
+            )
+        records = [one async for one in paced(received_records(parts, query.format, decoded))]
         for record in records if incarnation else ():
             record.etag = tag_of(incarnation, record.offset)
         return records
