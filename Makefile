@@ -309,7 +309,7 @@ bench-peers: $(BENCH) ## beside Apache Kafka and NATS JetStream; ONLY=ordinary,s
 	  $(if $(QUICK),--quick)
 
 .PHONY: bench-interfaces
-bench-interfaces: $(BENCH) $(STREAMS) ## each feature through each interface, beside 0.7.0, Kafka and etcd; ONLY=goals PEERS=base SECURITY=plain ROUNDS=3 SCALE=1 BASE=COMMIT DOCS=1
+bench-interfaces: $(BENCH) $(STREAMS) ## each feature through each interface, beside 0.8.0, Kafka and etcd; ONLY=goals PEERS=base SECURITY=plain ROUNDS=3 SCALE=1 BASE=COMMIT DOCS=1
 	@$(PY) -m benchmarks.interfaces $(if $(ONLY),--only $(ONLY)) $(if $(PEERS),--peers $(PEERS)) $(if $(SECURITY),--security $(SECURITY)) \
 	  $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SCALE),--scale $(SCALE)) $(if $(WARM),--warm $(WARM)) \
 	  $(if $(BASE),--base "$(BASE)") $(if $(DOCS),--docs)

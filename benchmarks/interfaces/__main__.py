@@ -4,7 +4,7 @@ make bench-interfaces                             # every row, plain and secured
 make bench-interfaces ONLY=all                    # the same, each with all rounds and the base
 make bench-interfaces ONLY=goals                  # the rows that must do more than keep their speed
 make bench-interfaces ONLY=waiting.publish,bulk   # one row, and all rows of a workload
-make bench-interfaces PEERS=base SECURITY=plain   # only beside Ottla 0.7.0, without TLS
+make bench-interfaces PEERS=base SECURITY=plain   # only beside Ottla 0.8.0, without TLS
 make bench-interfaces DOCS=1                      # also write the table of docs/benchmarks.md
 
 Without ONLY, a row that has no goal of its own gets one round, and no turn with the base.
@@ -119,7 +119,7 @@ def main() -> int:
             rows := [row for row in workload.rows if f"{name}.{row.via}" in (options.only or _ROWS)]
         )
     }
-    base_title = "Ottla 0.7.0" if options.base == RELEASE else options.base
+    base_title = "Ottla 0.8.0" if options.base == RELEASE else options.base
     reports = {security: Report(selection, base_title) for security in options.security}
     turns, began_s = _Turns(options), time.monotonic()
     with tempfile.TemporaryDirectory(dir=options.data) as folder:

@@ -42,6 +42,7 @@ TITLES: Final = {
     "publish": "`Publish`",
     "stream": "`PublishStream`",
     "subscribe": "`Subscribe`",
+    "group": "`Subscribe` in a group",
     "http": "HTTP",
     "client": "`ottla.client`",
     "blocking": "`ottla.client.blocking`",
@@ -72,13 +73,21 @@ class Row:
     via: str
     peers: Sequence[Entrant] = ()
     over_base: float = NO_WORSE
-    over_peers: float | None = None
+    over_peers: float | Mapping[Entrant, float] | None = None
+    """The goal against all peers, or against each."""
     ms_max: float | None = None
 
     @property
     def has_goal(self) -> bool:
         """Whether it must do more than keep its speed."""
         return self.over_base > NO_WORSE or bool(self.over_peers or self.ms_max)
+
+    @property
+    def peer_goals(self) -> Mapping[Entrant, float]:
+        """The ratio that it must reach against each peer that has a goal."""
+        if isinstance(self.over_peers, Mapping):
+            return self.over_peers
+        return dict.fromkeys(self.peers, self.over_peers) if self.over_peers else {}
 
     @property
     def entrants(self) -> list[Entrant]:
@@ -110,8 +119,8 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
         partial(records.writing, seconds=1.2, clients=64),
         rows=[
             Row("kafka", [FRANZ], over_peers=1.2),
-            *_rows("publish http", FRANZ, over_base=1.2),
-            Row("stream", [FRANZ]),
+            Row("publish", [FRANZ], over_base=1.2),
+            *_rows("stream http", FRANZ),
         ],
     ),
     "lone": Workload(
@@ -137,9 +146,11 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
         _RATE,
         partial(records.writing, seconds=0.8, clients=4, batch=1_000),
         rows=[
-            *_rows("kafka stream http", FRANZ),
-            Row("publish", [FRANZ], over_base=1.5),
-            *_rows("client blocking", *_PYTHON),
+            *_rows("kafka stream", FRANZ),
+            Row("publish", [FRANZ], over_base=1.8),
+            Row("http", [FRANZ], over_base=2),
+            Row("client", _PYTHON, over_peers=2),
+            Row("blocking", _PYTHON),
         ],
     ),
     "peek": Workload(
@@ -153,9 +164,11 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
         _RATE,
         partial(records.reading, records=100_000),
         rows=[
-            *_rows("kafka http", FRANZ),
-            Row("subscribe", [FRANZ], over_base=1.5),
-            *_rows("client blocking", *_PYTHON),
+            Row("kafka", [FRANZ]),
+            *_rows("subscribe group", FRANZ, over_base=3),
+            Row("http", [FRANZ], over_base=2),
+            Row("client", _PYTHON, over_peers={AIOKAFKA: 2, CONFLUENT: 1}),
+            Row("blocking", _PYTHON),
         ],
     ),
     "appends": Workload(
@@ -186,7 +199,7 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
         "`ottla produce` sends 100,000 records",
         _RATE,
         partial(commands.produce, records=100_000),
-        rows=_rows("command", SCRIPT),
+        rows=_rows("command", SCRIPT, over_base=2),
     ),
     "consume-few": Workload(
         "`ottla consume` prints 100 records",
@@ -198,7 +211,7 @@ WORKLOADS: Final[Mapping[str, Workload]] = {
         "`ottla consume` prints 100,000 records",
         _RATE,
         partial(commands.consume, records=100_000),
-        rows=_rows("command", SCRIPT),
+        rows=_rows("command", SCRIPT, over_base=2),
     ),
     "sql-few": Workload(
         "`ottla sql` adds up 100 records",

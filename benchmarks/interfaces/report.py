@@ -64,10 +64,10 @@ class Report:
         """Judge every goal of the selected rows."""
         for name, rows in self._selection.items():
             for row in rows:
-                ours, base, *peers = row.entrants
+                ours, base, *_ = row.entrants
                 title = f"{name}.{row.via}"
                 goals = [(base, row.over_base)] if row.has_goal or self.rounds[name, base] else []
-                goals += [(peer, row.over_peers) for peer in peers if row.over_peers]
+                goals += row.peer_goals.items()
                 for other, least in goals:
                     ratio = self._ratio(name, ours, other)
                     goal = f"{least:g} times the speed of {self._title(other)}"

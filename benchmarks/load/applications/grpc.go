@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -31,15 +32,23 @@ func streamWriter(ctx context.Context, address string) writer {
 	}
 }
 
+// subscribePoller reads without a group, or in a new one, and then acknowledges each response.
 func subscribePoller(ctx context.Context, address string) poller {
 	stream := openStream(ctx, address, "Subscribe")
-	check(stream.SendMsg(withField(nil, 1, []byte(*topic))), "subscribe")
+	request := withField(nil, 1, []byte(*topic))
+	if *via == "group" {
+		request = withField(request, 2, []byte(rand.Text()))
+	}
+	check(stream.SendMsg(request), "subscribe")
 	return func(_ context.Context, receive func(*input)) {
 		var response []byte
 		check(stream.RecvMsg(&response), "receive records")
 		eachField(response, func(number protowire.Number, content []byte) {
-			if number == 1 {
+			switch number {
+			case 1:
 				receive(receivedRecord(content))
+			case 3:
+				check(stream.SendMsg(withField(nil, 12, content)), "acknowledge")
 			}
 		})
 	}

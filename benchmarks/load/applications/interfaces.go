@@ -22,7 +22,7 @@ var (
 		"kafka": kafkaWriter, "publish": publishWriter, "stream": streamWriter, "http": httpWriter,
 	}
 	pollers = map[string]func(ctx context.Context, address string) poller{
-		"kafka": kafkaPoller, "subscribe": subscribePoller, "http": httpPoller,
+		"kafka": kafkaPoller, "subscribe": subscribePoller, "group": subscribePoller, "http": httpPoller,
 	}
 	written tally
 )

@@ -111,7 +111,7 @@ def _number_bytes(number: i64) -> i64:
     return 1 + unsigned_bytes(number)
 
 
-def _write_number(output: BytesWriter, tag: i64, number: i64) -> None:
+def _write_number(output: BytesWriter, tag: int, number: i64) -> None:
     output.append(tag)
     write_unsigned(output, number)
 
@@ -120,7 +120,7 @@ def _content_bytes(content: bytes | None) -> i64:
     return 0 if content is None else _number_bytes(len(content)) + len(content)
 
 
-def _write_content(output: BytesWriter, tag: i64, content: bytes | None) -> None:
+def _write_content(output: BytesWriter, tag: int, content: bytes | None) -> None:
     if content is not None:
         _write_number(output, tag, len(content))
         output.write(content)

@@ -23,7 +23,7 @@ from ottla.common.record.records import Record
 KEY_BYTES_MAX: Final = 32
 """Of keys that are compared as they are."""
 
-_DIGEST_BYTES: Final = KEY_BYTES_MAX + 1
+_EMPTY_HASHER: Final = blake2b(digest_size=KEY_BYTES_MAX + 1)
 _HINT_MASK: Final = 0xFFFF
 
 
@@ -108,7 +108,9 @@ def stand_in(key: bytes) -> bytes:
     """Return what stands for ``key`` in a :class:`KeyScan`."""
     if len(key) <= KEY_BYTES_MAX:
         return key
-    return blake2b(key, digest_size=_DIGEST_BYTES).digest()
+    hasher = _EMPTY_HASHER.copy()  # A new one would take longer.
+    hasher.update(key)
+    return hasher.digest()
 
 
 def hint_of(key: bytes) -> int:

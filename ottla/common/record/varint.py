@@ -6,6 +6,7 @@ that another follows. A signed one is folded before that, so that small magnitud
 deltas 64 (*varlong*).
 
 The sign is kept apart from the magnitude, so that no step overflows the 64 bits of compiled code.
+A byte to append is declared as ``int``, because mypyc makes a slow call for an ``i64``.
 """
 
 from typing import Final
@@ -59,7 +60,7 @@ def write_signed(output: BytesWriter, number: i64) -> None:
     """Write a number in as few bytes as possible."""
     sign = number >> 63
     magnitude = number ^ sign
-    first = (magnitude & _SIX_BITS) << 1 | (sign & 1)
+    first: int = (magnitude & _SIX_BITS) << 1 | (sign & 1)
     if magnitude <= _SIX_BITS:
         output.append(first)
     else:
@@ -75,18 +76,18 @@ def signed_bytes(number: i64) -> i64:
 
 def write_unsigned(output: BytesWriter, number: i64) -> None:
     """Write a number without folding it; a negative one as its 64 bits."""
-    while number >> 7:
-        output.append(number & _SEVEN_BITS | _MORE)
-        number = (number >> 7) & _SHIFTED
-    output.append(number)
+    byte: int = number & _SEVEN_BITS
+    while number := (number >> 7) & _SHIFTED:
+        output.append(byte | _MORE)
+        byte = number & _SEVEN_BITS
+    output.append(byte)
 
 
 def unsigned_bytes(number: i64) -> i64:
     """Return how many bytes :func:`write_unsigned` writes."""
     size_bytes: i64 = 1
-    while number >> 7:
+    while number := (number >> 7) & _SHIFTED:
         size_bytes += 1
-        number = (number >> 7) & _SHIFTED
     return size_bytes
 
 
