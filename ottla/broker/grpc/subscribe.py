@@ -6,7 +6,7 @@ the leaders. With a group, closing the client's side ends the call once all outc
 
 import asyncio
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ottla.broker.grpc.record_messages import received_records
 from ottla.broker.grpc.slow_readers import start_sending
@@ -31,6 +31,9 @@ from ottla.v1 import pubsub_pb2 as pb
 
 if TYPE_CHECKING:
     from ottla.common.grpc.errors import Context
+
+RESPONSE_RECORDS_MAX: Final = 2_000
+"""Records in one response, which is encoded in under a millisecond."""
 
 
 async def serve_subscribe(
@@ -102,7 +105,9 @@ async def _read(subscription: Subscription, context: Context, first: pb.Subscrib
 
 async def _write(subscription: Subscription, context: Context, reservation: Reservation) -> None:
     while True:
-        delivery = await subscription.receive(reservation=reservation)
+        delivery = await subscription.receive(
+            max_records=RESPONSE_RECORDS_MAX, reservation=reservation
+        )
         response = await joined_once(delivery.encodings, "grpc", _response(delivery))
         del delivery  # A slow reader holds only the response.
         start_sending(reservation, context)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ottla.common.runtime.response_memory import Reservation
 
 DELIVERY_RECORDS_MAX: Final = 500
-"""Records in one delivery: a server encodes them in about a millisecond."""
+"""Records in one delivery, unless its receiver asks for more: their JSON takes a millisecond."""
 
 DELIVERY_BYTES_MAX: Final = 1 * MIB
 """Bytes of records in one delivery, unless its only record is larger."""
@@ -152,7 +152,11 @@ class Subscription(Protocol):
     """An open subscription. Its owner must call :meth:`close`."""
 
     async def receive(
-        self, *, max_bytes: int = DELIVERY_BYTES_MAX, reservation: Reservation | None = None
+        self,
+        *,
+        max_records: int = DELIVERY_RECORDS_MAX,
+        max_bytes: int = DELIVERY_BYTES_MAX,
+        reservation: Reservation | None = None,
     ) -> Delivery:
         """Wait for the next delivery. One call runs at a time; cancelling it loses nothing.
 

@@ -14,7 +14,13 @@ import grpc
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.rpc.channels import BrokerChannels
 from ottla.cluster.rpc.multiplexing import CallingEnd, ServedStreams, ServingEnd
-from ottla.cluster.serving.forwarding.leader import RUN_COMMIT_TIMEOUT_MS, Leader, Run
+from ottla.cluster.serving.forwarding.leader import (
+    RUN_COMMIT_TIMEOUT_MS,
+    Leader,
+    LocalLeader,
+    Run,
+    RunResults,
+)
 from ottla.common.config.addresses import Address
 from ottla.common.grpc.errors import to_message
 from ottla.model.errors import (
@@ -98,14 +104,13 @@ class _Stream(CallingEnd[Run, _Results, pb.ForwardResponse]):
         super().__init__(MESSAGE_BYTES_MAX)
         self._broker_id = broker_id
 
-    async def append(self, run: Run) -> _Results:
-        loop = asyncio.get_running_loop()
-        timer = loop.call_later(RUN_RESPONSE_TIMEOUT_MS / 1000, self._time_out)
-        try:
-            results = await self._call(run, sum(map(len, run.batches)))
-        finally:
-            timer.cancel()
-        return [results] * len(run.batches) if isinstance(results, OttlaError) else results
+    def append(self, run: Run) -> asyncio.Future[RunResults]:
+        timer = asyncio.get_running_loop().call_later(
+            RUN_RESPONSE_TIMEOUT_MS / 1000, self._time_out
+        )
+        replied = self._call(run, sum(map(len, run.batches)))
+        replied.add_done_callback(lambda _: timer.cancel())
+        return replied
 
     def _time_out(self) -> None:
         reason = f"the leader did not respond within {RUN_RESPONSE_TIMEOUT_MS} ms"
@@ -146,7 +151,7 @@ def _result(result: pb.ForwardResponse.Result) -> Result[PartitionAppended]:
 class ForwardingServicer(pb_grpc.ForwardingServicer):
     """Serves other brokers. Each bounds the runs that it has in flight."""
 
-    def __init__(self, leader: Leader) -> None:
+    def __init__(self, leader: LocalLeader) -> None:
         self._leader = leader
         self._streams = ServedStreams()
 
@@ -165,7 +170,7 @@ class ForwardingServicer(pb_grpc.ForwardingServicer):
 
 
 class _ServedCall(ServingEnd[pb.ForwardRequest, _Results]):
-    def __init__(self, leader: Leader) -> None:
+    def __init__(self, leader: LocalLeader) -> None:
         super().__init__(MESSAGE_BYTES_MAX)
         self._leader = leader
         self._tasks = asyncio.TaskGroup()

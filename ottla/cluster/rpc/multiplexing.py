@@ -11,6 +11,7 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
@@ -50,20 +51,22 @@ class CallingEnd[CallT, ReplyT, MessageT](ABC):
     def _cancel(self, number: int) -> None:  # noqa: B027 -- optional
         """Tell the other broker that a call was cancelled, if the format can express that."""
 
-    async def _call(self, call: CallT, size_bytes: int) -> Result[ReplyT]:
-        """Return the reply, or the failure of the stream."""
-        if self.failure is not None:
-            return self.failure
-        number = next(self._numbers)
+    def _call(self, call: CallT, size_bytes: int) -> asyncio.Future[Result[ReplyT]]:
+        """Return the future reply, or the stream's failure. Cancel it to withdraw the call."""
         replied: asyncio.Future[Result[ReplyT]] = asyncio.get_running_loop().create_future()
+        if self.failure is not None:
+            replied.set_result(self.failure)
+            return replied
+        number = next(self._numbers)
         self._waiting[number] = replied
         self._outbox.put(number, call, size_bytes)
-        try:
-            return await replied
-        finally:
-            del self._waiting[number]
-            if self._outbox.unsent.pop(number, None) is None and replied.cancelled():
-                self._cancel(number)
+        replied.add_done_callback(partial(self._forget, number))
+        return replied
+
+    def _forget(self, number: int, replied: asyncio.Future[Result[ReplyT]]) -> None:
+        del self._waiting[number]
+        if self._outbox.unsent.pop(number, None) is None and replied.cancelled():
+            self._cancel(number)
 
     def end(self, error: OttlaError) -> None:
         """End the stream, and fail its calls with the first reason."""

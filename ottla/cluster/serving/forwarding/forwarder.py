@@ -21,7 +21,7 @@ from msgspec import Struct
 from ottla.cluster.api.metadata_cache import MetadataCache
 from ottla.cluster.api.services import PartitionAppended
 from ottla.cluster.serving.forwarding.flights import Flights
-from ottla.cluster.serving.forwarding.leader import Leader, Run
+from ottla.cluster.serving.forwarding.leader import Leader, Run, RunResults
 from ottla.cluster.serving.forwarding.partition_queue import Destination, PartitionQueue
 from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.common.record.batch import read_header
@@ -54,12 +54,17 @@ class _Leadership(NamedTuple):
     epoch: LeaderEpoch
 
 
+type _Attempt = asyncio.Future[RunResults]
+
+
 class _Partition(Struct):
     """A partition with queued chunks. It has an attempt, or waits for a flight."""
 
     queue: PartitionQueue
     leadership: _Leadership | None = None
-    attempt: asyncio.Task[None] | None = None
+    attempt: _Attempt | asyncio.TimerHandle | None = None
+    """The run that is in flight, or the pause before its retry."""
+    began_ms: int = 0
     failures: int = 0
 
 
@@ -89,20 +94,25 @@ class BrokerForwarder:
         self._flights = Flights(self._send)
         # The bounds on memory limit the number of requests.
         self._deadlines: Purgatory[None] = Purgatory(clock, waiters_max=sys.maxsize)
-        self._tasks: asyncio.TaskGroup | None = None
+        self._ended: asyncio.Queue[tuple[_Partition, _Attempt]] = asyncio.Queue()
+        """Each partition has at most one attempt here that is not abandoned."""
+        self._is_running = False
         self.queued_bytes = 0
         metadata.subscribe(self._follow_leaders)
 
     async def run(self) -> None:
         """Forward until cancelled; records that are still queued then fail."""
-        async with asyncio.TaskGroup() as tasks:
-            self._tasks = tasks
-            try:
-                await asyncio.Event().wait()
-            finally:
-                self._tasks = None
-                for partition in list(self._partitions.values()):
-                    self._redirect(partition)
+        self._is_running = True
+        try:
+            while True:
+                partition, attempt = await self._ended.get()
+                if attempt is partition.attempt:
+                    self._settle(partition, attempt.result())
+                del partition, attempt  # An idle forwarder keeps no records.
+        finally:
+            self._is_running = False
+            for each in list(self._partitions.values()):
+                self._redirect(each)
 
     def append(
         self,
@@ -211,7 +221,7 @@ class BrokerForwarder:
         queue, destination = partition.queue, partition.queue.destination
         partition.attempt = None
         partition.leadership = _leadership(self._metadata.image, destination)
-        if self._tasks is None:
+        if not self._is_running:
             queue.fail_all(_not_running())
         elif partition.leadership is None:
             queue.fail_all(_unknown(destination.name))
@@ -221,31 +231,44 @@ class BrokerForwarder:
         del self._partitions[destination]
 
     def _send(self, queue: PartitionQueue) -> None:
-        assert self._tasks is not None
-        partition = self._partitions[queue.destination]
-        partition.attempt = self._tasks.create_task(self._attempt(partition, queue.next_run()))
-
-    async def _attempt(self, partition: _Partition, batches: list[bytes]) -> None:
+        partition, batches = self._partitions[queue.destination], queue.next_run()
         assert partition.leadership is not None
-        (leader, epoch), queue = partition.leadership, partition.queue
+        leader, epoch = partition.leadership
+        attempt: _Attempt
         if leader == NO_BROKER or not batches:
-            queue.settle([LeaderNotAvailableError("it has no leader")] * len(batches))
+            attempt = asyncio.get_running_loop().create_future()
+            attempt.set_result(LeaderNotAvailableError("it has no leader"))
         else:
             name, topic_id, uses_reserve, is_probe = queue.destination
             erasure_count = queue.erasure_count if uses_reserve else 0
             run = Run(name, topic_id, epoch, batches, uses_reserve, erasure_count, is_probe)
-            began_ms = self._clock.now_ms()
-            queue.settle(await self._leader_at(leader).append(run))
-            self._flights.responded(leader, (self._clock.now_ms() - began_ms) / 1000)
-            is_outdated = uses_reserve and erasure_count < len(self._metadata.image.erasures)
-            if is_outdated and queue.failure is not None:
-                queue.fail_all(_outdated(name))  # Also the later batches, to keep the order.
-        if queue.failure is not None:
-            self._flights.landed(queue)
+            attempt = asyncio.ensure_future(self._leader_at(leader).append(run))
+        partition.attempt, partition.began_ms = attempt, self._clock.now_ms()
+        attempt.add_done_callback(lambda ended: self._ended.put_nowait((partition, ended)))
+
+    def _settle(self, partition: _Partition, results: RunResults) -> None:
+        """Take the results of a run, and queue the next one or pause before a retry."""
+        assert partition.leadership is not None
+        queue, leader = partition.queue, partition.leadership.leader
+        is_outdated = (
+            queue.destination.uses_reserve
+            and leader != NO_BROKER
+            and queue.erasure_count < len(self._metadata.image.erasures)
+        )
+        if queue.has_run:
+            self._flights.responded(leader, (self._clock.now_ms() - partition.began_ms) / 1000)
+        queue.settle(results)
+        if queue.failure is None:
+            partition.failures = 0
+            self._enqueue(partition)
+        else:
+            if is_outdated:
+                # The later batches fail too, to keep the order.
+                queue.fail_all(_outdated(queue.destination.name))
             delay_ms = backoff_delay_ms(partition.failures, RETRY_MIN_MS, RETRY_MAX_MS)
-            await asyncio.sleep(delay_ms / 1000)
-        partition.failures = 0 if queue.failure is None else partition.failures + 1
-        self._enqueue(partition)
+            partition.failures += 1
+            loop = asyncio.get_running_loop()
+            partition.attempt = loop.call_later(delay_ms / 1000, self._enqueue, partition)
         self._flights.landed(queue)
 
     def _follow_leaders(self, image: ClusterImage) -> None:

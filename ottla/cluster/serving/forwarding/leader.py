@@ -4,7 +4,7 @@ Each batch is validated like a client's, and has its own result. A rejected batc
 the next one, but a transient failure ends the run, so that a retry cannot change the order.
 """
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from concurrent.futures import Executor
 from functools import partial
 from typing import Final, Protocol
@@ -47,11 +47,15 @@ class Run(Struct, frozen=True):
     """Nothing is appended. The results are those of :func:`find_first_attempt`."""
 
 
+type RunResults = Result[Sequence[Result[PartitionAppended]]]
+"""The result of each batch of a run, or one error for all of them."""
+
+
 class Leader(Protocol):
     """A broker that leads partitions: this one, or another."""
 
-    async def append(self, run: Run) -> Sequence[Result[PartitionAppended]]:
-        """Return each batch's result within a bounded time; never raises :exc:`OttlaError`."""
+    def append(self, run: Run) -> Awaitable[RunResults]:
+        """Return the results within a bounded time; never raises :exc:`OttlaError`."""
 
 
 def is_transient(error: OttlaError) -> bool:

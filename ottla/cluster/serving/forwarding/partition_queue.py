@@ -10,18 +10,18 @@ one, so that only the invalid one fails. They start with the rejected batch's nu
 attempt did append that batch, the number is taken, and they fail instead of being appended twice.
 """
 
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
 from ottla.cluster.api.services import PartitionAppended
-from ottla.cluster.serving.forwarding.leader import is_transient
+from ottla.cluster.serving.forwarding.leader import RunResults, is_transient
 from ottla.cluster.serving.forwarding.pending import BATCH_RECORDS_MAX, Chunk, PendingChunks
 from ottla.common.record.batch import read_header
 from ottla.common.record.builder import BatchBuilder
-from ottla.model.errors import OttlaError, OutOfOrderSequenceError, RequestTimedOutError, Result
+from ottla.model.errors import OttlaError, OutOfOrderSequenceError, RequestTimedOutError
 from ottla.model.ids import Offset, TopicId, TopicPartition
 from ottla.model.limits import BATCHES_REMEMBERED_PER_PRODUCER, MIB
 from ottla.model.publishers import epoch_and_sequence
@@ -77,6 +77,11 @@ class PartitionQueue:
         return not (self._waiting or self._run)
 
     @property
+    def has_run(self) -> bool:
+        """Whether :meth:`next_run` has returned any batch that is not settled."""
+        return bool(self._run)
+
+    @property
     def erasure_count(self) -> int:
         """The fewest erasures that were applied to a batch of the run."""
         return min((batch.members[0].chunk.erasure_count for batch in self._run), default=0)
@@ -100,9 +105,11 @@ class PartitionQueue:
             self._take()
         return [batch.content for batch in self._run]
 
-    def settle(self, results: Sequence[Result[PartitionAppended]]) -> None:
-        """Take the result of each batch of the run."""
+    def settle(self, results: RunResults) -> None:
+        """Take the results of the run."""
         sent, self._run, self.failure = self._run, [], None
+        if isinstance(results, OttlaError):
+            results = [results] * len(sent)
         for batch, result in zip(sent, results, strict=True):
             if not isinstance(result, OttlaError):
                 self._committed(batch, result)
@@ -123,7 +130,7 @@ class PartitionQueue:
     def _take(self) -> None:
         """Form a run. Of one producer, it has as many batches as a leader recognises in a retry."""
         shared: list[_Queued] = []
-        by_producer: Counter[int] = Counter()
+        by_producer: dict[int, int] = {}
         run_bytes = shared_bytes = shared_records = 0
         while self._waiting and len(self._run) < RUN_BATCHES_MAX - 1:
             first = self._waiting[0]
@@ -136,7 +143,7 @@ class PartitionQueue:
                 break
             if chunk.batch:
                 producer_id = read_header(chunk.batch, 0).producer_id
-                by_producer[producer_id] += 1
+                by_producer[producer_id] = by_producer.get(producer_id, 0) + 1
                 if producer_id >= 0 and by_producer[producer_id] > BATCHES_REMEMBERED_PER_PRODUCER:
                     break
                 self._run.append(_Batch(chunk.batch, [self._waiting.popleft()]))

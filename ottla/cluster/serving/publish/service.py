@@ -46,7 +46,7 @@ from ottla.model.replacing import replace
 FIRST_SLICE_UNITS: Final = 16
 """A request with less work than this is small. A unit is the handling of one small record."""
 
-SLICE_UNITS: Final = 400
+SLICE_UNITS: Final = 500
 """The work on a large request after which it may give way."""
 
 LARGE_REQUESTS_MAX: Final = 4

@@ -33,8 +33,8 @@ from ottla.model.limits import CHUNK_KEPT_MS, KIB, MIB, REQUEST_BYTES_MAX
 WAITING_READ_BYTES: Final = 8 * KIB
 """Small, because the waiting reads of thousands of partitions may all return at once."""
 
-BULK_READ_BYTES: Final = 256 * KIB
-"""Some thousand small records, which is several responses."""
+BULK_READ_BYTES: Final = 512 * KIB
+"""Some thousand small records, which is a full response."""
 
 BULK_BATCH_BYTES_MAX: Final = 2 * MIB
 """Larger batches are read one at a time."""

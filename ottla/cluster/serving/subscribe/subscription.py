@@ -168,14 +168,18 @@ class BaseSubscription(ABC):
         return self._woken
 
     async def receive(
-        self, *, max_bytes: int = DELIVERY_BYTES_MAX, reservation: Reservation | None = None
+        self,
+        *,
+        max_records: int = DELIVERY_RECORDS_MAX,
+        max_bytes: int = DELIVERY_BYTES_MAX,
+        reservation: Reservation | None = None,
     ) -> Delivery:
         """Wait for the next delivery. The first comes at once, with a position but no records."""
         if not self._is_confirmed:
             self._is_confirmed = True
             return self.delivery()
         max_bytes = await self._throttle.wait(max_bytes)
-        delivery = await self.deliver(DELIVERY_RECORDS_MAX, max_bytes, reservation)
+        delivery = await self.deliver(max_records, max_bytes, reservation)
         self._throttle.spend(delivery)
         return delivery
 
