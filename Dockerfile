@@ -3,16 +3,19 @@
 
 FROM python:3.14-slim-trixie AS build
 WORKDIR /build
-RUN python -m venv --without-pip /opt/ottla
+# The compiler is for the loops over records, and stays in this stage.
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev \
+ && python -m venv --without-pip /opt/ottla
 # What it depends on changes less often than it does itself: a layer of its own.
 COPY pyproject.toml constraints.txt ./
 RUN python -c "import tomllib; project = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*project['dependencies'], *(each for extra in ('buckets', 'schemas', 'tables') for each in project['optional-dependencies'][extra] if not each.startswith('ottla[')), sep='\n')" > requirements.txt \
  && pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt -r requirements.txt
-COPY README.md LICENSE ./
+COPY README.md LICENSE setup.py ./
 COPY ottla ottla
 # More extras, separated by commas: --build-arg EXTRAS=tracing.
 ARG EXTRAS=
 RUN pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt ".${EXTRAS:+[$EXTRAS]}" \
+ && /opt/ottla/bin/ottla --version | grep 'by compiled code' \
  && /opt/ottla/bin/python -m compileall -q -j 0 /opt/ottla/lib
 
 FROM python:3.14-slim-trixie

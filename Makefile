@@ -13,6 +13,9 @@ EVENTSOURCING := .venv/.eventsourcing
 MUTANTS := .venv/.mutants
 SITE := .venv/.site
 
+COMPILED_MODULES := $(shell sed -n 's/^    "\(ottla\..*\)",$$/\1/p' ottla/common/compiled/__init__.py)
+INSTALLED_FROM := pyproject.toml setup.py constraints.txt scripts/setup $(addsuffix .py,$(subst .,/,$(COMPILED_MODULES)))
+
 # A skipped test is reported as "not run", with exit status 77.
 PYTEST := $(PY) -m pytest -q --no-skips
 # If pytest found its plugins itself, it would rewrite the assertions in all of ottla, which is one.
@@ -33,10 +36,10 @@ unexport PYTHONDONTWRITEBYTECODE
 help:                ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
 
-$(READY): pyproject.toml constraints.txt scripts/setup
+$(READY): $(INSTALLED_FROM)
 	@scripts/setup
 
-$(CLUSTER): pyproject.toml constraints.txt scripts/setup
+$(CLUSTER): $(INSTALLED_FROM)
 	@scripts/setup cluster
 
 $(STREAMS): $(READY) scripts/setup-streams
@@ -146,8 +149,10 @@ seaweedfs: $(READY)  ## an S3 store on loopback to try buckets with, until Ctrl-
 	@scripts/setup-buckets
 	@$(PY) -m compat.object_stores
 
-fuzz: $(READY)       ## damaged frames for the codec of Kafka's protocol
+fuzz: $(READY)       ## damaged frames for Kafka's protocol, and damaged batches for the compiled modules under sanitizers; DURATION_S=15
+	@$(PY) -m compat.system_packages gcc || [ $$? = 77 ]
 	@$(PY) -m tests.common.wire.fuzz --seconds 15
+	@$(PY) -m tests.common.compiled.fuzz --seconds $(or $(DURATION_S),15)
 
 .PHONY: journeys
 journeys: $(STREAMS) ## generated tables by each way in and out; needs PostgreSQL, Java and Maven; SEED=1 TABLES=100 ONLY=NUMBER BASE=DIRECTORY

@@ -57,11 +57,8 @@ class Compile(build_ext):
         try:
             compiling.run()
         except (CCompilerError, ExecError, PlatformError) as error:
-            print(
-                f"Ottla will run interpreted, which is slower per record: {error}. To compile it, "
-                "install a C compiler and Python's headers, and then install Ottla again.",
-                file=sys.stderr,
-            )
+            remedy = COMPILED["HOW_TO_COMPILE"]
+            print(f"Ottla will run interpreted: {error}. To compile it, {remedy}.", file=sys.stderr)
 
     def get_outputs(self) -> list[str]:
         """Return nothing, because ``run`` writes its files where they belong."""

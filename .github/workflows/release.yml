@@ -42,7 +42,7 @@ jobs:
       contents: read
       id-token: write # for trusted publishing, which needs no stored token
     steps:
-      - run: gh release download "$GITHUB_REF_NAME" --dir dist --pattern '*.whl' --pattern "ottla-${GITHUB_REF_NAME#v}.tar.gz"
+      - run: gh release download "$GITHUB_REF_NAME" --dir dist --pattern "ottla-${GITHUB_REF_NAME#v}.tar.gz"
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

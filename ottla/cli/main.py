@@ -25,6 +25,7 @@ from ottla.cli.connection import Connection, connection_options, is_on_server
 from ottla.cli.failure import INTERRUPTED, CommandError
 from ottla.cli.lazy_group import LazyCommand, LazyGroup
 from ottla.cli.output import guard_output, say
+from ottla.common import compiled
 from ottla.model.errors import OttlaError
 
 WIDTH_MAX: Final = 100
@@ -145,7 +146,7 @@ ottla consume web --from-beginning    read them
     commands_by_name=_COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": WIDTH_MAX},
 )
-@click.version_option(__version__, message="ottla %(version)s")
+@click.version_option(__version__, message=f"ottla %(version)s\n{compiled.description()}")
 @connection_options
 @click.pass_context
 def cli(context: click.Context, connection: Connection) -> None:

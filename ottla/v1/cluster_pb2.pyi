@@ -295,7 +295,7 @@ class BrokerLoad(_message.Message):
     def __init__(self, busy_share: _Optional[float] = ..., cpu_wait_share: _Optional[float] = ..., bulk_share: _Optional[float] = ..., live_wait_ms: _Optional[float] = ..., clients: _Optional[_Iterable[_Union[BrokerLoad.ClientCost, _Mapping]]] = ..., round_share: _Optional[float] = ...) -> None: ...
 
 class Machine(_message.Message):
-    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes", "disk_inodes", "free_disk_inodes")
+    __slots__ = ("now_ms", "machine_id", "open_files", "open_files_max", "memory_bytes", "available_memory_bytes", "swap_bytes", "used_swap_bytes", "disk", "file_system", "disk_growth_bytes_per_hour", "disk_reserved_bytes", "disk_inodes", "free_disk_inodes", "is_interpreted")
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     MACHINE_ID_FIELD_NUMBER: _ClassVar[int]
     OPEN_FILES_FIELD_NUMBER: _ClassVar[int]
@@ -310,6 +310,7 @@ class Machine(_message.Message):
     DISK_RESERVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     DISK_INODES_FIELD_NUMBER: _ClassVar[int]
     FREE_DISK_INODES_FIELD_NUMBER: _ClassVar[int]
+    IS_INTERPRETED_FIELD_NUMBER: _ClassVar[int]
     now_ms: int
     machine_id: str
     open_files: int
@@ -324,7 +325,8 @@ class Machine(_message.Message):
     disk_reserved_bytes: int
     disk_inodes: int
     free_disk_inodes: int
-    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ..., disk_reserved_bytes: _Optional[int] = ..., disk_inodes: _Optional[int] = ..., free_disk_inodes: _Optional[int] = ...) -> None: ...
+    is_interpreted: bool
+    def __init__(self, now_ms: _Optional[int] = ..., machine_id: _Optional[str] = ..., open_files: _Optional[int] = ..., open_files_max: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., available_memory_bytes: _Optional[int] = ..., swap_bytes: _Optional[int] = ..., used_swap_bytes: _Optional[int] = ..., disk: _Optional[str] = ..., file_system: _Optional[str] = ..., disk_growth_bytes_per_hour: _Optional[int] = ..., disk_reserved_bytes: _Optional[int] = ..., disk_inodes: _Optional[int] = ..., free_disk_inodes: _Optional[int] = ..., is_interpreted: _Optional[bool] = ...) -> None: ...
 
 class KafkaListener(_message.Message):
     __slots__ = ("name", "host", "port", "security_protocol", "any_address")

@@ -92,7 +92,7 @@ NIGHTLY: Final = (
     Part("deploy", 15, f"make deploy ONLY='not ({_SERVERS_PAGE})'"),
     Part("migration", 10, "make migration ONLY='not (kafka-4)'"),
     Part("buckets", 5, "make buckets"),
-    Part("fuzz", 1, "make fuzz"),
+    Part("fuzz", 3, "make fuzz"),
     Part("values", 15, "make values SEED={seed}"),
     Part("journeys", 20, "make journeys SEED={seed}"),
     Part("table-migrations", 12, "make table-migrations SEED={seed}"),

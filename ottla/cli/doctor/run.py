@@ -13,6 +13,7 @@ from ottla.cli.doctor.planned_servers import has_plan, planned_servers
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, printable, say
 from ottla.client.admin.admin import Admin
+from ottla.common import compiled
 from ottla.model.replacing import replace
 from ottla.model.wording import counted, named
 from ottla.tools.health.checks import examine
@@ -63,6 +64,7 @@ def examine_cluster(
         )
     else:
         print("\n".join(report(facts, examine(facts))))
+        say(f"on this machine: {compiled.description()}")
     if bundle is not None:
         try:
             write_bundle(bundle, facts, logs)

@@ -39,6 +39,8 @@ MODULES = (
 LIBRARY = "library"
 """mypyc puts the code of all modules into one file, whose name begins with this."""
 
+HOW_TO_COMPILE = "install a C compiler and Python's headers, and then install Ottla again"
+
 _FOLDER = os.path.dirname(__file__)
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(_FOLDER)))
 
@@ -67,7 +69,9 @@ def is_compiled() -> bool:
 
 def description() -> str:
     """Return the form that runs, for people."""
-    return "compiled" if is_compiled() else "interpreted"
+    if is_compiled():
+        return "Records are handled by compiled code."
+    return f"Records are handled by interpreted code, which is slower; {HOW_TO_COMPILE}."
 
 
 def _built(name: str) -> str:

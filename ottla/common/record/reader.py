@@ -27,8 +27,8 @@ from ottla.model.limits import DECOMPRESSED_BYTES_MAX, RECORDS_PER_BATCH_MAX
 
 _SKIPPED_PER_STEP: Final = 512
 _PICKED_PER_STEP: Final = 64
-_TIMESTAMP_MIN_MS: Final[int] = -(2**63)
-_TIMESTAMP_MAX_MS: Final[int] = 2**63 - 1
+_INT64_MIN: Final[int] = -(2**63)
+_INT64_MAX: Final[int] = 2**63 - 1
 
 new_tuple: Final = tuple.__new__
 """Creates a named tuple from a plain one, in half the time of calling its class."""
@@ -114,6 +114,10 @@ class RecordReader(RecordParser):
                 f"the batch at offset {header.base_offset} claims {header.record_count} records; "
                 f"the valid range is 0 to {RECORDS_PER_BATCH_MAX}"
             )
+        if header.base_offset + header.last_offset_delta > _INT64_MAX:
+            raise InvalidRecordError(
+                f"the offsets of the batch at offset {header.base_offset} do not fit in 64 bits"
+            )
         self.count: i64 = header.record_count
         self.number: i64 = -1
         """Of the current record, from 0."""
@@ -146,7 +150,7 @@ class RecordReader(RecordParser):
                 f"offset delta {self.offset_delta} follows {previous_delta}, and the header says "
                 f"that the last is {self._last_offset_delta}"
             )
-        if not _TIMESTAMP_MIN_MS <= self.timestamp_ms() <= _TIMESTAMP_MAX_MS:
+        if not _INT64_MIN <= self.timestamp_ms() <= _INT64_MAX:
             raise self.malformed(f"its timestamp, {self.timestamp_ms()}, does not fit in 64 bits")
         return True
 

@@ -11,6 +11,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from ottla.common.compiled import is_compiled
 from ottla.common.runtime.memory import memory_limit_bytes
 from ottla.common.runtime.posix import open_files_limit
 from ottla.model.administration import Machine
@@ -41,6 +42,7 @@ def describe_machine(data: Path, *, proc: Path = _PROC) -> Machine:
         disk_reserved_bytes=_reserved_bytes(data),
         disk_inodes=inodes,
         free_disk_inodes=free_inodes,
+        is_interpreted=not is_compiled(),
     )
 
 

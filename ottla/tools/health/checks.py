@@ -68,6 +68,7 @@ CHECKS: Final[tuple[Check, ...]] = (
     machine_checks.check_file_systems,
     machine_checks.check_open_files,
     machine_checks.check_memory,
+    machine_checks.check_compiled,
     machine_checks.check_clocks,
     confirmation_checks.check_wrong_clocks,
     confirmation_checks.check_unconfirmed,

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from ottla.common.compiled import HOW_TO_COMPILE
 from ottla.common.config.addresses import Address
 from ottla.model.wording import as_size, duration, named
 from ottla.tools.health.confirmation_checks import wrong_clocks
@@ -178,6 +179,23 @@ def check_memory(facts: Facts) -> Iterator[Finding]:
                 f"{as_size(machine.used_swap_bytes)} of memory to disk, which stalls brokers.",
                 remedy="Give it more memory, or stop other programs there.",
             )
+
+
+def check_compiled(facts: Facts) -> Iterator[Finding]:
+    """Find brokers that were installed without a C compiler."""
+    brokers = [
+        broker_id
+        for broker_id, answer in sorted(facts.answers.items())
+        if answer.broker.machine is not None and answer.broker.machine.is_interpreted
+    ]
+    if brokers:
+        yield Finding(
+            severity=Severity.NOTE,
+            check="compiled code",
+            problem=f"Broker {named(brokers)} handles records with interpreted code, which makes "
+            "gRPC, HTTP, compaction and erasures slower.",
+            remedy=f"On its machine, {HOW_TO_COMPILE}. Then restart the broker.",
+        )
 
 
 def check_addresses(facts: Facts) -> Iterator[Finding]:

@@ -14,7 +14,7 @@ def test_every_data_file_of_the_package_is_listed_for_the_wheel():
     data = {
         path
         for path in package.rglob("[!.]*.*")
-        if path.is_file() and path.suffix not in {".py", ".pyi", ".pyc"}
+        if path.is_file() and path.suffix not in {".py", ".pyi", ".pyc", ".so"}
     }
 
     assert package / "v1/log.proto" in listed

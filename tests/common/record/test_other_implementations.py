@@ -40,7 +40,7 @@ RECORDS = st.lists(
         st.none() | BYTES,
         st.none() | BYTES,
         st.lists(st.tuples(st.text(max_size=5), st.none() | BYTES), max_size=3),
-        st.integers(0, 2**62) | st.integers(1_700_000_000_000, 1_700_000_000_100),
+        st.integers(0, 2**63 - 1) | st.integers(1_700_000_000_000, 1_700_000_000_100),
     ),
     min_size=1,
     max_size=8,

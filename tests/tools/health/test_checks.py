@@ -253,6 +253,13 @@ def test_few_files_left() -> None:
     assert "1,024 files" in only(with_broker(1, open_files_max=1_024)).problem
 
 
+def test_broker_that_runs_interpreted_gets_a_note_with_the_remedy() -> None:
+    finding = only(with_broker(1, is_interpreted=True))
+
+    assert finding.severity is Severity.NOTE
+    assert "install a C compiler" in finding.remedy
+
+
 def test_disk_that_is_full_soon() -> None:
     found = only(with_broker(2, disk_growth_bytes_per_hour=50 * GB))
 
