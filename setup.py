@@ -28,7 +28,7 @@ def extensions(temporary: str) -> list[Extension]:
         [*options, *map(COMPILED["source_of"], COMPILED["MODULES"])],
         group_name=library,
         target_dir=temporary,
-        opt_level="2",
+        opt_level="1",  # Higher levels take longer, and their code is no faster.
         debug_level="0",
     )
     for each in found:

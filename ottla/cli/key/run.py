@@ -15,7 +15,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.key.fields import fields_of, key_like
 from ottla.cli.key.printing import KeyPrinter, Printer
 from ottla.cli.output import print_json, say
-from ottla.cli.records.record_json import InputRecord
+from ottla.cli.records.input_record import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.records.schema_encoding import find_schemas, load_encoding
 from ottla.client import ANY, Admin, Keys

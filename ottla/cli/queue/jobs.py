@@ -26,7 +26,8 @@ from ottla.client.admin import purging
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
 from ottla.client.admin.queue_state import blocked_summary, purge_summary
-from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord, has_frames
+from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord
+from ottla.common.schemas.codec.framing import has_frames
 from ottla.model.wording import counted, duration
 from ottla.tools.stakes.deletions import of_cancelling
 from ottla.tools.stakes.group_settings import has_jobs

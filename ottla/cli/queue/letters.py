@@ -21,7 +21,8 @@ from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_readers import resend_warnings
 from ottla.client.admin.queue_state import letters_of, topics_read
-from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord, has_frames
+from ottla.client.schemas.decoder import NOT_DECODED, Decoded, DecodedRecord
+from ottla.common.schemas.codec.framing import has_frames
 from ottla.model.wording import counted, duration
 
 REASONS_SHOWN: Final = 10

@@ -36,8 +36,8 @@ from ottla.client.broken_paths import with_remedy
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
 from ottla.client.consumer.record import ConsumerRecord
-from ottla.client.schemas.decoder import has_frames
 from ottla.common.record.filters import RecordFilter
+from ottla.common.schemas.codec.framing import has_frames
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import counted
 

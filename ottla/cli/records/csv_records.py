@@ -19,8 +19,8 @@ from ottla.cli.records.cells import CellFormat, Cells
 from ottla.cli.records.column_types import ColumnTypes, field_names
 from ottla.cli.records.csv_layout import CsvOptions, Layout, detect_layout, shown
 from ottla.cli.records.csv_totals import Totals, has_label
+from ottla.cli.records.input_record import InputRecord
 from ottla.cli.records.line_records import BadLineError, LineRecords, timestamp_in
-from ottla.cli.records.record_json import InputRecord
 from ottla.common.record.declared_types import CSV_ROW, TYPES_HEADER
 from ottla.model.limits import MIB
 from ottla.model.wording import counted

@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, Literal
 
+from ottla.cli.records.input_record import InputRecord
 from ottla.cli.records.line_records import BadLineError, LineRecords, Parse
 from ottla.cli.records.lines import LINE_BYTES_MAX
-from ottla.cli.records.record_json import InputRecord
 from ottla.model.limits import MIB
 from ottla.model.wording import counted
 

@@ -5,10 +5,12 @@ file can be checked against the topic before its first record is sent.
 """
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
+
+from mypy_extensions import mypyc_attr
 
 from ottla.cli.records.cell_times import TimeFormat
-from ottla.cli.records.record_json import InputRecord
+from ottla.cli.records.input_record import InputRecord
 from ottla.common.record.filters import field_texts
 
 Parse = Callable[[bytes], InputRecord | None]
@@ -19,6 +21,7 @@ Encode = Callable[[InputRecord], InputRecord]
 """Encodes a record by schemas; raises like a :data:`Parse`."""
 
 
+@mypyc_attr(native_class=False)
 class BadLineError(Exception):
     """A line that cannot be sent; the message continues the words "line N"."""
 
@@ -34,10 +37,11 @@ class Demand(NamedTuple):
     line: int
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class LineRecords:
     """Counts the lines of one input, and parses them."""
 
-    unit = "line"
+    unit: ClassVar[str] = "line"
     """What messages call one."""
 
     def __init__(self, parse: Parse | None) -> None:

@@ -7,6 +7,7 @@ from ottla.cli.failure import CommandError
 from ottla.cli.records.cell_times import TimeFormat
 from ottla.cli.records.column_types import ColumnTypes
 from ottla.cli.records.exports import left_out_of_parquet
+from ottla.cli.records.input_record import InputRecord
 from ottla.cli.records.line_records import (
     BadLineError,
     LineRecords,
@@ -14,7 +15,6 @@ from ottla.cli.records.line_records import (
     timestamp_in,
 )
 from ottla.cli.records.parquet_folders import folder_texts
-from ottla.cli.records.record_json import InputRecord
 from ottla.common.record import tabular
 from ottla.common.record.builder import Headers
 from ottla.model.wording import counted, named

@@ -25,18 +25,16 @@ import base64
 import binascii
 import json
 from collections.abc import Collection, Mapping
-from typing import Annotated, Final, NamedTuple
+from typing import Final
 
 import msgspec
 
+from ottla.cli.records.input_record import PARTITION_MAX, TIMESTAMP_MS_MAX, InputRecord, TextRecord
 from ottla.common.config.points_in_time import plausible_field_ms
-from ottla.common.record.builder import Headers
 from ottla.common.record.filters import is_same_json
+from ottla.common.record.reader import new_tuple
 from ottla.model.ids import NO_TIMESTAMP_MS
 from ottla.model.wording import why_invalid
-
-TIMESTAMP_MS_MAX: Final = 2**63 - 1
-PARTITION_MAX: Final = 2**31 - 1
 
 _FIELDS: Final = frozenset({
     "topic", "partition", "offset", "timestamp_ms", "key", "key_base64", "value", "value_base64",
@@ -46,38 +44,7 @@ _FIELDS: Final = frozenset({
 _HEADER_FIELDS: Final = frozenset({"key", "name", "value", "value_base64"})
 _TEXTS: Final = dict[str, msgspec.Raw]
 _AS_IT_IS: Final = "omit --json to send each line as a value"
-
-
-class InputRecord(NamedTuple):
-    """A record to send; ``None`` leaves a partition or time to the producer."""
-
-    value: bytes | None
-    key: bytes | None
-    headers: Headers
-    partition: int | None
-    timestamp_ms: int | None
-
-
-class _TextHeader(msgspec.Struct, forbid_unknown_fields=True):
-    key: str
-    value: str | None
-
-
-class _TextRecord(msgspec.Struct, forbid_unknown_fields=True):
-    """The usual line, which msgspec checks several times as fast as :func:`_decode_any` does."""
-
-    value: str | None
-    key: str | None = None
-    headers: tuple[_TextHeader, ...] = ()
-    topic: str = ""
-    partition: Annotated[int, msgspec.Meta(ge=0, le=PARTITION_MAX)] | None = None
-    offset: int | msgspec.UnsetType = msgspec.UNSET
-    timestamp_ms: Annotated[int, msgspec.Meta(ge=NO_TIMESTAMP_MS, le=TIMESTAMP_MS_MAX)] | None = (
-        None
-    )
-
-
-_TEXT_RECORDS: Final = msgspec.json.Decoder(_TextRecord)
+_TEXT_RECORDS: Final = msgspec.json.Decoder(TextRecord)
 
 
 def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecord | None:
@@ -90,13 +57,10 @@ def decode_record(line: bytes, with_schemas: Collection[str] = ()) -> InputRecor
         text = _TEXT_RECORDS.decode(line)
     except msgspec.DecodeError, UnicodeDecodeError:
         return _decode_any(line, with_schemas) if line.strip() else None
-    return InputRecord(
-        value=_bytes_of(text.value),
-        key=_bytes_of(text.key),
-        headers=tuple([(each.key, _bytes_of(each.value)) for each in text.headers]),
-        partition=text.partition,
-        timestamp_ms=_plausible(text.timestamp_ms, is_copy=text.offset is not msgspec.UNSET),
-    )
+    value, key = _bytes_of(text.value), _bytes_of(text.key)
+    headers = tuple([(each.key, _bytes_of(each.value)) for each in text.headers])
+    timestamp_ms = _plausible(text.timestamp_ms, is_copy=text.offset is not msgspec.UNSET)
+    return new_tuple(InputRecord, (value, key, headers, text.partition, timestamp_ms))
 
 
 def _bytes_of(text: str | None) -> bytes | None:

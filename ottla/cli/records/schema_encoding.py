@@ -8,8 +8,8 @@ from typing import Final
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.records.column_types import ColumnTypes, column_types
+from ottla.cli.records.input_record import InputRecord
 from ottla.cli.records.line_records import Encode
-from ottla.cli.records.record_json import InputRecord
 from ottla.cli.records.schema_choice import SchemaChoice
 from ottla.cli.schema_registry import open_registry
 from ottla.client.admin.admin import Admin

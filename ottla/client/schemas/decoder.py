@@ -81,17 +81,6 @@ class DecodedRecord:
 NOT_DECODED: Final = DecodedRecord()
 
 
-def has_frames(records: Iterable[Content]) -> bool:
-    """Return whether any record names a schema. This is much faster than decoding each."""
-    return any(
-        frame_of(record.value, record.headers) or frame_of(record.key, record.headers, "key")
-        for record in records
-        if record.headers
-        or (record.value and not record.value[0])
-        or (record.key and not record.key[0])
-    )
-
-
 class RecordDecoder:
     """See above. It converts in a thread; inside a broker, ``convert`` must use a process."""
 

@@ -1,6 +1,6 @@
 """Chooses between the two forms of the loops over records: compiled, or interpreted.
 
-The modules in :data:`MODULES` are plain typed Python. If there is a C compiler, ``setup.py``
+The modules in :data:`MODULES` are plain typed Python. If there is a C compiler, the installation
 compiles them with mypyc into a folder beside this file, which is named after a digest of their
 source. They are imported from there only while the source has that digest, so an old build never
 shadows a changed file. Otherwise the same source runs interpreted.
@@ -8,7 +8,7 @@ shadows a changed file. Otherwise the same source runs interpreted.
 A compiled module sees all other modules as untyped, so it copies none of their constants. Its
 functions check the types of their arguments, and its classes cannot be subclassed or patched.
 
-``setup.py`` runs this file before the package is installed, so it imports nothing of Ottla.
+The build script runs this file before the package is installed, so it imports nothing of Ottla.
 """
 
 import os
@@ -23,6 +23,8 @@ MODULES = (
     "ottla.broker.http.api.decoding",
     "ottla.broker.http.api.encoding",
     "ottla.cli.records.json_output",
+    "ottla.cli.records.line_records",
+    "ottla.cli.records.record_json",
     "ottla.client.consumer.raw_records",
     "ottla.client.headers",
     "ottla.cluster.serving.publish.plan",
@@ -34,6 +36,8 @@ MODULES = (
     "ottla.common.record.positions",
     "ottla.common.record.reader",
     "ottla.common.record.varint",
+    "ottla.common.schemas.codec.framing",
+    "ottla.storage.keys.entries",
 )
 
 LIBRARY = "library"

@@ -6,6 +6,6 @@ Read in this order:
 * ``validation.py``: what a broker accepts.
 * ``builder.py`` and ``reader.py`` write and read the records inside, with ``varint.py`` and
   ``compression.py``. They are the only code that knows that format, and are compiled.
-* ``transaction_markers.py``, ``keys.py``, ``packed.py`` and ``rewriting.py``:
+* ``transaction_markers.py``, ``keys.py``, ``packed.py``, ``editing.py`` and ``rewriting.py``:
   where a broker does look inside.
 """

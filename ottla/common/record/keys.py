@@ -9,12 +9,10 @@ of a table of keys is bounded by their number.
 All functions raise :exc:`InvalidRecordError` if the bytes are not the records of the header.
 """
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Sequence
 from hashlib import blake2b
 from typing import Final, NamedTuple
 from zlib import crc32
-
-from mypy_extensions import i64
 
 from ottla.common.record.batch import BatchHeader
 from ottla.common.record.reader import RecordReader
@@ -42,36 +40,20 @@ class KeyScan(NamedTuple):
 def scan_keys(header: BatchHeader, records: bytes) -> KeyScan:
     """Read the keys of a batch's decompressed records."""
     reader = RecordReader(header, records)
-    return _scan(reader, reader.count)
-
-
-def scan_keys_in_steps(header: BatchHeader, records: bytes, *, step: int) -> Iterator[KeyScan]:
-    """Yield what :func:`scan_keys` returns, for ``step`` records at a time."""
-    reader = RecordReader(header, records)
-    while reader.number + 1 < reader.count:
-        yield _scan(reader, step)
-
-
-def _scan(reader: RecordReader, count_max: i64) -> KeyScan:
     keys: list[bytes | None] = []
     sparse_deltas: list[int] = []
     ends: list[int] = []
     tombstones: list[int] = []
-    first = reader.number + 1
-    end = min(first + count_max, reader.count)
     is_dense = reader.is_dense()
-    for number in range(end - first):
-        reader.advance()
+    while reader.advance():
         key = reader.key()
         keys.append(None if key is None else stand_in(key))
         if not is_dense:
             sparse_deltas.append(reader.offset_delta)
         if reader.value_bytes < 0:
-            tombstones.append(number)
+            tombstones.append(reader.number)
         ends.append(reader.end)
-    if end == reader.count:
-        reader.advance()  # It rejects bytes that are left over.
-    return KeyScan(keys, range(first, end) if is_dense else sparse_deltas, ends, tombstones)
+    return KeyScan(keys, range(len(keys)) if is_dense else sparse_deltas, ends, tombstones)
 
 
 def record_ends(header: BatchHeader, records: bytes) -> list[int]:

@@ -36,6 +36,8 @@ def read_signed(buffer: bytes, position: i64, bits: i64) -> tuple[i64, i64]:
         IndexError: the buffer ends first.
     """
     byte: i64 = buffer[position]
+    if byte <= _SEVEN_BITS:
+        return (byte >> 1) ^ -(byte & 1), position + 1
     sign, magnitude = -(byte & 1), (byte & _SEVEN_BITS) >> 1
     end = position + 1
     shift: i64 = 6

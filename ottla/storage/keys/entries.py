@@ -10,7 +10,8 @@ from hashlib import blake2s
 from typing import Final, NamedTuple
 
 from ottla.common.record.batch import BatchHeader
-from ottla.common.record.keys import scan_keys_in_steps, stand_in
+from ottla.common.record.keys import stand_in
+from ottla.common.record.reader import RecordReader
 from ottla.model.ids import Offset
 
 DIGEST_BYTES: Final = 16
@@ -21,6 +22,8 @@ ALL_OFFSETS: Final = range(2**63 - 1)
 
 STEP_RECORDS: Final = 256
 """Scanning this many takes about one slice of the scheduler."""
+
+_EMPTY_HASHER: Final = blake2s()
 
 
 class Entry(NamedTuple):
@@ -42,11 +45,9 @@ class Entry(NamedTuple):
 
 def digest(key: bytes) -> bytes:
     """Return what stands for a key in the index."""
-    return _digest(stand_in(key))
-
-
-def _digest(scanned_key: bytes) -> bytes:
-    return blake2s(scanned_key).digest()[:DIGEST_BYTES]
+    hasher = _EMPTY_HASHER.copy()  # A new one would take longer.
+    hasher.update(stand_in(key))
+    return hasher.digest()[:DIGEST_BYTES]
 
 
 def pack(key_digest: bytes, position: int) -> bytes:
@@ -56,7 +57,7 @@ def pack(key_digest: bytes, position: int) -> bytes:
 
 def bounds(key_digest: bytes, offsets: range) -> tuple[bytes, bytes]:
     """Return the start and the exclusive end of a key's entries at ``offsets``."""
-    start, end = (min(max(each, 0), ALL_OFFSETS.stop) for each in (offsets.start, offsets.stop))
+    start, end = [min(max(each, 0), ALL_OFFSETS.stop) for each in (offsets.start, offsets.stop)]
     return pack(key_digest, start << 1), pack(key_digest, end << 1)
 
 
@@ -66,13 +67,16 @@ def scan_batch(header: BatchHeader, records: bytes) -> Iterator[list[tuple[bytes
     Raises:
         InvalidRecordError: the bytes are not the records that the header announces.
     """
-    base_offset = header.base_offset
-    for scan in scan_keys_in_steps(header, records, step=STEP_RECORDS):
-        positions = [(base_offset + delta) << 1 for delta in scan.offset_deltas]
-        for number in scan.tombstones:
-            positions[number] |= 1
-        yield [
-            (_digest(key), position)
-            for key, position in zip(scan.keys, positions, strict=True)
-            if key is not None
-        ]
+    reader = RecordReader(header, records)
+    is_dense = reader.is_dense()
+    found: list[tuple[bytes, int]] = []
+    while reader.advance():
+        if (key := reader.key()) is not None:
+            delta: int = reader.number if is_dense else reader.offset_delta
+            position = (reader.base_offset + delta) << 1 | (reader.value_bytes < 0)
+            found.append((digest(key), position))
+        if (reader.number + 1) % STEP_RECORDS == 0:
+            yield found
+            found = []
+    if reader.count % STEP_RECORDS:
+        yield found

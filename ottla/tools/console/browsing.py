@@ -31,11 +31,11 @@ from typing import Final, NamedTuple
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.pieces import PIECE_BYTES_MAX, Piece, read_pieces
-from ottla.client.schemas.decoder import has_frames
 from ottla.common.record.batch import HEADER_BYTES, RecordBatch
 from ottla.common.record.filters import RecordFilter
 from ottla.common.record.reader import iterate_records
 from ottla.common.record.records import Record, record_bytes
+from ottla.common.schemas.codec.framing import has_frames
 from ottla.model.errors import RequestTimedOutError
 from ottla.model.ids import TopicPartition
 from ottla.model.limits import KIB

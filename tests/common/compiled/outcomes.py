@@ -18,6 +18,7 @@ from ottla.common.record.packed import Packer
 from ottla.common.record.positions import Positions
 from ottla.common.record.reader import iterate_records, picking_records, reader_of
 from ottla.model.errors import OttlaError
+from ottla.storage.keys.entries import scan_batch
 from tests.common.compiled import batches
 from tests.common.compiled.batches import INT32_MAX, INT64_MAX, number
 from tests.common.wire.mutations import mutated
@@ -49,8 +50,7 @@ def picked(batch, random):
 
 def scanned(batch, _):
     records = bytes(batch.records)
-    steps = keys.scan_keys_in_steps(batch.header, records, step=2)
-    return keys.scan_keys(batch.header, records), list(steps)
+    return keys.scan_keys(batch.header, records), list(scan_batch(batch.header, records))
 
 
 def hinted(batch, _):

@@ -36,7 +36,6 @@ _RECORDS_PER_PIECE: Final = 32
 _NULL: Final = Raw(b"null")
 _CONTROL_CHARACTER: Final = re.compile(rb"[\x00-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f]")
 """Marks binary data, which would grow sixfold as text. Log lines may have escape (0x1b)."""
-_LINE_BREAKS_TO_SPACES: Final = bytes.maketrans(b"\r\n", b"  ")
 
 _encode: Final = msgspec.json.Encoder().encode
 
@@ -141,7 +140,7 @@ def _set_decoded(received: ReceivedRecord, decoded: DecodedParts, index: int) ->
 
 def _set_value(received: ReceivedRecord, value: bytes | None, form: Format) -> None:
     if value is not None and form == "auto" and why_not_json(value) is None:
-        line = value.translate(_LINE_BREAKS_TO_SPACES).strip()
+        line = value.replace(b"\r", b" ").replace(b"\n", b" ").strip()
         if line != b"null":  # that stands for a null value
             received.value = Raw(line)
             # For 'ottla produce --json', a string alone would be text without its quotes.
@@ -159,9 +158,11 @@ def _text_or_bytes(
 ) -> tuple[str | UnsetType | None, bytes | UnsetType]:
     if data is None:
         return None, UNSET
-    if form == "base64" or _CONTROL_CHARACTER.search(data):
+    if form == "base64":
         return UNSET, data
     try:
-        return data.decode(), UNSET
+        text = data.decode()
     except UnicodeDecodeError:
         return UNSET, data
+    is_text = text.isprintable() or not _CONTROL_CHARACTER.search(data)  # The first is quicker.
+    return (text, UNSET) if is_text else (UNSET, data)

@@ -14,14 +14,17 @@ Other data can begin with a zero, too, such as a big-endian integer. So a frame 
 which holds if the registry has the id and the data matches that schema to its last byte.
 """
 
-from collections.abc import Sequence
-from typing import Final, Literal, NamedTuple
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 from uuid import UUID
 
 from ottla.common.record import varint
 from ottla.common.record.builder import Headers
 from ottla.common.schemas.codec.base import DEPTH_MAX, SchemaMismatchError
 from ottla.model.errors import InvalidRecordError
+
+if TYPE_CHECKING:
+    from ottla.common.record.filters import Content
 
 type SchemaId = int | UUID
 type Part = Literal["key", "value"]
@@ -52,6 +55,14 @@ def frame_of(content: bytes | None, headers: Headers = (), part: Part = "value")
             if frame := _prefixed(header):
                 return Frame(frame.schema_id, frame.body + content)
     return _prefixed(content)
+
+
+def has_frames(records: Iterable[Content]) -> bool:
+    """Return whether any record names a schema. This is much faster than decoding each."""
+    return any(
+        frame_of(record.value, record.headers) or frame_of(record.key, record.headers, "key")
+        for record in records
+    )
 
 
 def key_form(key: bytes) -> int:
