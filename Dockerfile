@@ -15,7 +15,7 @@ COPY ottla ottla
 # More extras, separated by commas: --build-arg EXTRAS=tracing.
 ARG EXTRAS=
 RUN pip --python /opt/ottla/bin/python install --no-cache-dir --no-compile -c constraints.txt ".${EXTRAS:+[$EXTRAS]}" \
- && /opt/ottla/bin/ottla --version | grep 'by compiled code' \
+ && /opt/ottla/bin/ottla --version | grep '(compiled)' \
  && /opt/ottla/bin/python -m compileall -q -j 0 /opt/ottla/lib
 
 FROM python:3.14-slim-trixie

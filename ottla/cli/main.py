@@ -146,7 +146,7 @@ ottla consume web --from-beginning    read them
     commands_by_name=_COMMANDS,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": WIDTH_MAX},
 )
-@click.version_option(__version__, message=f"ottla %(version)s\n{compiled.description()}")
+@click.version_option(__version__, message=f"ottla %(version)s ({compiled.description()})")
 @connection_options
 @click.pass_context
 def cli(context: click.Context, connection: Connection) -> None:

@@ -16,6 +16,7 @@ from ottla.cli.client_loop import in_words_of_the_command_line
 from ottla.cli.connection import Connection
 from ottla.cli.main import cli, run
 from ottla.cli.output import ByteCount, print_facts, print_table
+from ottla.common import compiled
 from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
 from ottla.common.config.topic_settings import TOPIC_SETTINGS
 from ottla.model.wording import as_size
@@ -133,7 +134,7 @@ def test_help_is_a_command_too(capsys: CaptureFixture) -> None:
 
 def test_version_is_printed(capsys: CaptureFixture) -> None:
     assert run(["--version"]) == 0
-    assert capsys.readouterr().out == f"ottla {__version__}\n"
+    assert capsys.readouterr().out == f"ottla {__version__} ({compiled.description()})\n"
 
 
 def test_listing_the_commands_imports_none_of_them() -> None:

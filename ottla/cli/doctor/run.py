@@ -64,7 +64,7 @@ def examine_cluster(
         )
     else:
         print("\n".join(report(facts, examine(facts))))
-        say(f"on this machine: {compiled.description()}")
+        say(f"Ottla on this machine is {compiled.description()}.")
     if bundle is not None:
         try:
             write_bundle(bundle, facts, logs)

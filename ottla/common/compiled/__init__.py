@@ -73,9 +73,7 @@ def is_compiled() -> bool:
 
 def description() -> str:
     """Return the form that runs, for people."""
-    if is_compiled():
-        return "Records are handled by compiled code."
-    return f"Records are handled by interpreted code, which is slower; {HOW_TO_COMPILE}."
+    return "compiled" if is_compiled() else f"interpreted, which is slower; {HOW_TO_COMPILE}"
 
 
 def _built(name: str) -> str:

@@ -36,16 +36,10 @@ def test_a_changed_source_runs_instead_of_its_old_build(copy):
     (copy / VARINT).unlink()
     (copy / VARINT).write_text(changed)
 
-    assert output_in(copy).startswith("changed Records are handled by interpreted code")
+    assert output_in(copy).startswith("changed interpreted")
 
 
 def test_a_build_that_lacks_a_file_is_not_used(copy):
     next(copy.glob(f"ottla/common/compiled/{compiled.build_name()}/**/keys.*.so")).unlink()
 
-    assert output_in(copy).startswith(r"b'\x02' Records are handled by interpreted code")
-
-
-def test_the_version_says_which_form_runs():
-    output = subprocess.check_output([sys.executable, "-m", "ottla", "--version"], text=True)
-
-    assert output.splitlines()[1] == "Records are handled by compiled code."
+    assert output_in(copy).startswith(r"b'\x02' interpreted")
