@@ -21,7 +21,7 @@ PYTEST := $(PY) -m pytest -q --no-skips
 # If pytest found its plugins itself, it would rewrite the assertions in all of ottla, which is one.
 PLUGINS := --disable-plugin-autoload -p asyncio -p timeout -p xdist -p hypothesispytest -p ottla.testing.plugin
 # These have targets of their own.
-APART := eventsourcing streams $(addprefix checks/,browser buckets comparison containers deploy migration monitoring servers tidy)
+APART := eventsourcing streams $(addprefix checks/,browser buckets comparison containers deploy migration monitoring proxies servers tidy)
 IN_TESTS := $(APART:%=--ignore=tests/%) tests
 # For compat.system_packages. A target installs or looks for all that it needs, because .ci/full runs it alone.
 JAVA := javac mvn
@@ -129,6 +129,11 @@ faults: $(READY)     ## brokers that are killed, hung, cut off, filled up, flood
 containers: $(READY) ## docker-compose.yml as it is, plain and with TLS, and a broker in 512 MiB; needs a container engine
 	@$(PY) -m compat.system_packages curl jq npm go $(JAVA) || [ $$? = 77 ]
 	@$(PYTEST) tests/checks/containers
+
+.PHONY: proxies
+proxies: $(READY)    ## the gRPC examples behind nginx and HAProxy, while brokers are killed, paused and restarted; needs Go, Java and Node
+	@$(PY) -m compat.system_packages nginx haproxy npm go $(JAVA) || [ $$? = 77 ]
+	@$(PYTEST) tests/checks/proxies
 
 .PHONY: deploy
 deploy: $(READY)     ## the Helm chart in a real API server, and docs/servers.md over SSH under systemd; needs root, Debian and micromamba; ONLY=test_chart

@@ -14,7 +14,9 @@ from ottla.cluster.replicas.reads.reading import ConsumerReader
 from ottla.cluster.rpc.disks import measure_disk
 from ottla.cluster.serving.access.dead_letters import copy_refusal
 from ottla.cluster.serving.services.offsets import BrokerOffsetsService
+from ottla.cluster.serving.subscribe.queue_setup import create_dead_letter_topic
 from ottla.common.config.brokers.broker_config import BrokerConfig
+from ottla.common.config.brokers.share_settings import CREATES_DEAD_LETTER_TOPICS
 from ottla.common.runtime.memory import memory_budget
 
 
@@ -49,6 +51,7 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
         clock=clock,
         confirmed=control.settings.number,
         copy_refusal=None if authorizer is None else partial(copy_refusal, authorizer),
+        create_dead_letter_topic=partial(_create_dead_letter_topic, parts),
         machine=control.surroundings.delivery,
     )
     service = BrokerDeliveryService(context, gate)
@@ -65,3 +68,10 @@ def wire_delivery(parts: BrokerParts, config: BrokerConfig, gate: Gate) -> Broke
     )
     parts.replicas.size_limits.backlogs = QueueBacklogs(service)
     return service
+
+
+async def _create_dead_letter_topic(parts: BrokerParts, name: str) -> None:
+    control = parts.control
+    settings = control.metadata.image.settings_of_broker(control.broker_id, control.settings.values)
+    if settings.get(CREATES_DEAD_LETTER_TOPICS) == "true":
+        await create_dead_letter_topic(parts.coordinators.topics, name, replication_factor=-1)

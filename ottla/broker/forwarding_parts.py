@@ -44,7 +44,7 @@ def wire_forwarding(
     readers: Executor,
     address_of: Callable[[BrokerImage], Address],
 ) -> ForwardingParts:
-    """Make the parts. Internal topics and transactional batches cannot be forwarded."""
+    """Make the parts. Transactional batches, and those for coordinators, cannot be forwarded."""
 
     def address_by_id(wanted: BrokerId) -> Address:
         return address_of(control.metadata.broker(wanted))

@@ -1,6 +1,7 @@
 """Wires a broker's publish service."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from ottla.broker.control_wiring import ControlParts
 from ottla.cluster.api.services import Services
@@ -29,6 +30,7 @@ def with_publish(
         services.quotas,
         clock=control.surroundings.clock,
         bytes_max=memory_budget().publish_bytes,
+        random_bytes=partial(control.surroundings.random.randbytes, 16),
         catch_up=control.catch_up,
         count_publisher=count_publisher,
         following=following,

@@ -137,6 +137,9 @@ def _produce(
     contracts: Contracts,
     clock: BrokerClock,
 ) -> ProduceService:
+    # The broker that forwards scheduled records has checked its caller's rights.
+    forwarded = schedule_intake(config, parts.scheduler, parts.control, None, contracts)
+    parts.key_leader.produce.intake = forwarded
     produce = BrokerProduceService(
         parts.replicas,
         commits=parts.waiters.commits,

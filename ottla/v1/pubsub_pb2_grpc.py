@@ -8,7 +8,9 @@ from ottla.v1 import pubsub_pb2 as ottla_dot_v1_dot_pubsub__pb2
 
 class PubSubStub:
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     def __init__(self, channel):
@@ -36,7 +38,9 @@ class PubSubStub:
 
 class PubSubServicer:
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     def Publish(self, request, context):
@@ -63,9 +67,10 @@ class PubSubServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Subscribe(self, request_iterator, context):
-        """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
-        subscribe again, at any broker. With a group, closing the client's side stores its
-        acknowledgements, leaves the group, and ends the call with OK.
+        """Receive records, and acknowledge them on the same stream. After a broken stream, subscribe
+        again, at any broker. With a group, closing the client's side stores its acknowledgements,
+        leaves the group, and ends the call with OK. A queue then takes back the unacknowledged jobs as
+        for `give_back`; after any other end, they have used an attempt.
 
         The broker renews a queue's locks. A partition moves to another member once its records are
         acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
@@ -112,7 +117,9 @@ def add_PubSubServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class PubSub:
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     @staticmethod

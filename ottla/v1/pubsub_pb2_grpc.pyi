@@ -28,7 +28,9 @@ GRPC_VERSION: str
 
 class PubSubStub:
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     @_typing.overload
@@ -51,9 +53,10 @@ class PubSubStub:
     records in a partition. The broker stops reading while too much is unacknowledged.
     """
     Subscribe: _grpc.StreamStreamMultiCallable[_pubsub_pb2.SubscribeRequest, _pubsub_pb2.SubscribeResponse]
-    """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
-    subscribe again, at any broker. With a group, closing the client's side stores its
-    acknowledgements, leaves the group, and ends the call with OK.
+    """Receive records, and acknowledge them on the same stream. After a broken stream, subscribe
+    again, at any broker. With a group, closing the client's side stores its acknowledgements,
+    leaves the group, and ends the call with OK. A queue then takes back the unacknowledged jobs as
+    for `give_back`; after any other end, they have used an attempt.
 
     The broker renews a queue's locks. A partition moves to another member once its records are
     acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
@@ -72,7 +75,9 @@ class PubSubStub:
 @_typing.type_check_only
 class PubSubAsyncStub(PubSubStub):
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
@@ -92,9 +97,10 @@ class PubSubAsyncStub(PubSubStub):
     records in a partition. The broker stops reading while too much is unacknowledged.
     """
     Subscribe: _aio.StreamStreamMultiCallable[_pubsub_pb2.SubscribeRequest, _pubsub_pb2.SubscribeResponse]  # type: ignore[assignment]
-    """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
-    subscribe again, at any broker. With a group, closing the client's side stores its
-    acknowledgements, leaves the group, and ends the call with OK.
+    """Receive records, and acknowledge them on the same stream. After a broken stream, subscribe
+    again, at any broker. With a group, closing the client's side stores its acknowledgements,
+    leaves the group, and ends the call with OK. A queue then takes back the unacknowledged jobs as
+    for `give_back`; after any other end, they have used an attempt.
 
     The broker renews a queue's locks. A partition moves to another member once its records are
     acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.
@@ -112,7 +118,9 @@ class PubSubAsyncStub(PubSubStub):
 
 class PubSubServicer(metaclass=_abc_1.ABCMeta):
     """Any broker serves these calls, also behind a load balancer, and forwards to the leaders. Errors
-    are gRPC statuses. Retry after UNAVAILABLE, DEADLINE_EXCEEDED and RESOURCE_EXHAUSTED.
+    are gRPC statuses. A retry cannot help after INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+    OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED or UNIMPLEMENTED. Retry after any other, because
+    proxies report a broker's death in many ways.
     """
 
     @_abc_1.abstractmethod
@@ -148,9 +156,10 @@ class PubSubServicer(metaclass=_abc_1.ABCMeta):
         request_iterator: _MaybeAsyncIterator[_pubsub_pb2.SubscribeRequest],
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_pubsub_pb2.SubscribeResponse], _abc.AsyncIterator[_pubsub_pb2.SubscribeResponse]]:
-        """Receive a topic's records, and acknowledge them on the same stream. After a broken stream,
-        subscribe again, at any broker. With a group, closing the client's side stores its
-        acknowledgements, leaves the group, and ends the call with OK.
+        """Receive records, and acknowledge them on the same stream. After a broken stream, subscribe
+        again, at any broker. With a group, closing the client's side stores its acknowledgements,
+        leaves the group, and ends the call with OK. A queue then takes back the unacknowledged jobs as
+        for `give_back`; after any other end, they have used an attempt.
 
         The broker renews a queue's locks. A partition moves to another member once its records are
         acknowledged, after 30 s without any acknowledgement, or after `ack_timeout_ms` at the latest.

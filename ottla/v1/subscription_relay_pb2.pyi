@@ -334,7 +334,7 @@ class Relayed(_message.Message):
         ack_ids: _containers.RepeatedScalarFieldContainer[str]
         def __init__(self, ack_ids: _Optional[_Iterable[str]] = ...) -> None: ...
     class Acknowledge(_message.Message):
-        __slots__ = ("principal", "host", "accept", "retry", "reject", "retry_after_ms", "reason")
+        __slots__ = ("principal", "host", "accept", "retry", "reject", "retry_after_ms", "reason", "give_back")
         PRINCIPAL_FIELD_NUMBER: _ClassVar[int]
         HOST_FIELD_NUMBER: _ClassVar[int]
         ACCEPT_FIELD_NUMBER: _ClassVar[int]
@@ -342,6 +342,7 @@ class Relayed(_message.Message):
         REJECT_FIELD_NUMBER: _ClassVar[int]
         RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
         REASON_FIELD_NUMBER: _ClassVar[int]
+        GIVE_BACK_FIELD_NUMBER: _ClassVar[int]
         principal: str
         host: str
         accept: _containers.RepeatedScalarFieldContainer[str]
@@ -349,7 +350,8 @@ class Relayed(_message.Message):
         reject: _containers.RepeatedScalarFieldContainer[str]
         retry_after_ms: int
         reason: str
-        def __init__(self, principal: _Optional[str] = ..., host: _Optional[str] = ..., accept: _Optional[_Iterable[str]] = ..., retry: _Optional[_Iterable[str]] = ..., reject: _Optional[_Iterable[str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+        give_back: _containers.RepeatedScalarFieldContainer[str]
+        def __init__(self, principal: _Optional[str] = ..., host: _Optional[str] = ..., accept: _Optional[_Iterable[str]] = ..., retry: _Optional[_Iterable[str]] = ..., reject: _Optional[_Iterable[str]] = ..., retry_after_ms: _Optional[int] = ..., reason: _Optional[str] = ..., give_back: _Optional[_Iterable[str]] = ...) -> None: ...
     class Unsubscribe(_message.Message):
         __slots__ = ("principal", "host", "subscription_id")
         PRINCIPAL_FIELD_NUMBER: _ClassVar[int]

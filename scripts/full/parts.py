@@ -89,6 +89,7 @@ NIGHTLY: Final = (
     Part("package-3.14.4", 8, "make package ON=3.14.4"),
     Part("package-3.15", 8, "make package ON=3.15"),
     Part("containers", 10, "make containers"),
+    Part("proxies", 10, "make proxies"),
     Part("deploy", 15, f"make deploy ONLY='not ({_SERVERS_PAGE})'"),
     Part("migration", 10, "make migration ONLY='not (kafka-4)'"),
     Part("buckets", 5, "make buckets"),

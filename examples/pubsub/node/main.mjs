@@ -1,117 +1,125 @@
-// Publishes 50 records, and prints them as they arrive, also while a broker fails.
-// Usage: node main.mjs HOST:PORT[,HOST:PORT...] TOPIC
+// A pipelined publisher, a member of a group, and a worker of a queue. See ../README.md.
 import { randomUUID } from "node:crypto";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { promisify } from "node:util";
 import grpc from "@grpc/grpc-js";
 import loader from "@grpc/proto-loader";
 
-const COUNT = 50;
 const TIMEOUT_MS = 10_000; // A broker that is silent for this long has failed.
-const GIVE_UP_MS = 60_000;
-const RETRIABLE = [grpc.status.UNAVAILABLE, grpc.status.DEADLINE_EXCEEDED, grpc.status.RESOURCE_EXHAUSTED];
+const GIVE_UP_MS = 120_000;
+const HEARTBEAT_MS = 3_000;
+const UNANSWERED_MAX = 5; // Brokers recognise a repeat of a publisher's last five requests.
+const PERMANENT = ["INVALID_ARGUMENT", "FAILED_PRECONDITION", "NOT_FOUND", "OUT_OF_RANGE",
+  "UNAUTHENTICATED", "PERMISSION_DENIED", "UNIMPLEMENTED"].map((name) => grpc.status[name]);
 
-const files = loader.loadSync("ottla/v1/pubsub.proto", { includeDirs: ["../../../proto"], arrays: true });
+const includeDirs = [`${import.meta.dirname}/../../../proto`];
+const files = loader.loadSync("ottla/v1/pubsub.proto", { includeDirs, arrays: true });
 const { PubSub } = grpc.loadPackageDefinition(files).ottla.v1;
 
-// A connection to one broker at a time.
-class Connection {
-  #addresses;
-  #index = 0;
-  #failingSince = null;
+// One call on its own connection, to a broker or a proxy.
+class Stream {
+  hasResponse = false;
+  #client;
+  #call;
+  #responses;
 
-  constructor(addresses) {
-    this.#addresses = addresses;
-    this.#connect();
+  constructor(address, method) {
+    const options = { "grpc.use_local_subchannel_pool": 1 };
+    this.#client = new PubSub(address, grpc.credentials.createInsecure(), options);
+    this.#call = this.#client[method]().on("error", () => {}); // The next receive throws it.
+    this.#responses = this.#call[Symbol.asyncIterator]();
   }
 
-  #connect() {
-    // Pings detect a broker that hangs, or whose machine is gone.
-    const options = { "grpc.keepalive_time_ms": TIMEOUT_MS, "grpc.keepalive_timeout_ms": TIMEOUT_MS };
-    this.client = new PubSub(this.#addresses[this.#index], grpc.credentials.createInsecure(), options);
+  send(request) {
+    this.#call.write(request);
   }
 
-  succeeded() {
-    this.#failingSince = null;
+  async receive() {
+    const failure = (message) => Object.assign(new Error(message), { code: grpc.status.UNAVAILABLE });
+    const timer = setTimeout(() => this.#call.destroy(failure("no response")), TIMEOUT_MS);
+    const { done, value } = await this.#responses.next().finally(() => clearTimeout(timer));
+    if (done) throw failure("the stream has ended");
+    this.hasResponse = true;
+    return value;
   }
 
-  // Moves to the next broker, or throws the error if a retry cannot help.
-  async failed(error) {
-    this.#failingSince ??= performance.now();
-    if (!RETRIABLE.includes(error.code) || performance.now() - this.#failingSince > GIVE_UP_MS) throw error;
-    console.error(`${this.#addresses[this.#index]} failed, retrying: ${error.message}`);
-    this.client.close();
-    await sleep(250);
-    this.#index = (this.#index + 1) % this.#addresses.length;
-    this.#connect();
+  [Symbol.dispose]() {
+    this.#call.cancel();
+    this.#client.close();
   }
 }
 
-// Repeats the request unchanged. Its publisher and sequence ensure that it is appended once.
-async function send(connection, request) {
-  for (;;) {
-    const { client } = connection;
+// Runs the work at one address after another, until it succeeds or a retry cannot help.
+async function retry(addresses, method, work) {
+  for (let number = 0, failingSince = performance.now(); ; number++) {
+    const address = addresses[number % addresses.length];
+    using stream = new Stream(address, method);
     try {
-      const response = await promisify(client.publish).call(client, request, { deadline: Date.now() + TIMEOUT_MS });
-      connection.succeeded();
-      return response;
+      return await work(stream);
     } catch (error) {
-      await connection.failed(error);
+      if (stream.hasResponse) failingSince = performance.now();
+      const isRetriable = error.code in grpc.status && !PERMANENT.includes(error.code);
+      if (!isRetriable || performance.now() - failingSince > GIVE_UP_MS) throw error;
+      console.error(`${address} failed, retrying: ${error.message}`);
     }
+    await sleep(250);
   }
 }
 
-async function publish(addresses, topic) {
-  const connection = new Connection(addresses);
+// Sends each line of the standard input, without waiting for the previous one.
+function publish(addresses, topic) {
+  const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
   const publisher = randomUUID(); // A new name for each run.
-  let partitionCount = 0; // Sends a repeat to the same partition, even if the topic has grown.
-  for (let sequence = 1; sequence <= COUNT; sequence++) {
-    const records = [{ value: Buffer.from(`${sequence}`) }];
-    ({ partitionCount } = await send(connection, { topic, records, publisher, sequence, partitionCount }));
-    console.log("published", sequence);
-  }
-  connection.client.close();
-}
-
-// Yields the topic's records. After a failure, it resumes at the position of the last response.
-async function* records(addresses, topic) {
-  const connection = new Connection(addresses);
-  let position = "";
-  try {
+  const unanswered = [];
+  let sequence = 0;
+  return retry(addresses, "publishStream", async (stream) => {
+    for (const request of unanswered) stream.send(request); // Their numbers ensure that they are appended once.
     for (;;) {
-      const stream = connection.client.subscribe();
-      // The first response confirms the subscription. Pings begin only once a broker has responded.
-      const timeout = Object.assign(new Error("no response"), { code: grpc.status.DEADLINE_EXCEEDED });
-      const timer = setTimeout(() => stream.destroy(timeout), TIMEOUT_MS);
-      try {
-        stream.write({ topic, position });
-        for await (const response of stream) {
-          clearTimeout(timer);
-          connection.succeeded();
-          yield* response.records;
-          position = response.position;
-        }
-        throw new Error("the subscription has ended without an error status");
-      } catch (error) {
-        await connection.failed(error);
-      } finally {
-        clearTimeout(timer);
-        stream.on("error", () => {}).cancel(); // Cancelling emits an error.
+      while (unanswered.length < UNANSWERED_MAX) {
+        const { done, value } = await lines.next();
+        if (done) break;
+        unanswered.push({ topic, records: [{ value: Buffer.from(value) }], publisher, sequence: ++sequence });
+        stream.send(unanswered.at(-1));
       }
+      if (unanswered.length === 0) return;
+      await stream.receive();
+      console.log("published", unanswered.shift().records[0].value.toString());
     }
-  } finally {
-    connection.client.close();
+  });
+}
+
+// Passes each response to the handler, with the stream for its acknowledgements.
+function subscribe(addresses, first, handle) {
+  let position = ""; // With it, the next attempt replaces this subscription.
+  return retry(addresses, "subscribe", async (stream) => {
+    stream.send({ ...first, position, heartbeatMs: HEARTBEAT_MS });
+    for (;;) {
+      const response = await stream.receive();
+      position = response.position;
+      if (response.records.length > 0) await handle(response, stream);
+    }
+  });
+}
+
+function readInGroup(response, stream) {
+  for (const record of response.records) console.log("received", record.value?.toString());
+  stream.send({ ack: [response.ackId] });
+}
+
+function work(response, stream) {
+  for (const job of response.records) {
+    try {
+      console.log("finished", job.value.toString());
+      stream.send({ ack: [job.ackId] });
+    } catch (error) {
+      stream.send({ retry: [job.ackId], reason: error.message });
+    }
   }
 }
 
-async function subscribe(addresses, topic) {
-  let count = 0;
-  for await (const record of records(addresses, topic)) {
-    console.log("received", record.value?.toString());
-    if (++count === COUNT) break;
-  }
-}
-
-const [brokers, topic] = process.argv.slice(2);
+const [brokers = "", command, topic] = process.argv.slice(2);
 const addresses = brokers.split(",");
-await Promise.all([publish(addresses, topic), subscribe(addresses, topic)]);
+if (command === "publish") await publish(addresses, topic);
+else if (command === "group") await subscribe(addresses, { topic, group: `${topic}-readers` }, readInGroup);
+else if (command === "queue") await subscribe(addresses, { topic, queue: true }, work);
+else throw new Error("usage: node main.mjs HOST:PORT[,HOST:PORT...] publish|group|queue TOPIC");

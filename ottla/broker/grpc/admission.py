@@ -9,7 +9,8 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   Calls that send nothing lose their turn to the others, and are still received.
 * **Accounting.** A large request counts towards the memory for requests, and waits for it: before
   it is received if the client announced its size, otherwise before it is processed. A medium one
-  counts too, but waits only while that memory is overdrawn.
+  counts too, but waits only while that memory is overdrawn. gRPC leaves a compressed message
+  as it is, and it is expanded here, in steps that each wait for their memory.
 * **Load shedding.** A stream may send a large message at any time, and any method may be sent one.
   So the process's memory is measured while messages are awaited, more often the less is free. If
   it grows by more than could still be copied, calls end with a retriable error: first those that
@@ -21,6 +22,7 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
 
 import asyncio
 import time
+import zlib
 from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
@@ -29,7 +31,9 @@ from ottla.broker.grpc.pending_read import PendingRead
 from ottla.broker.grpc.request_shape import parsed_bytes, shape_of
 from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.common.runtime.futures import may_go_unretrieved
+from ottla.common.runtime.inflating import GZIP_OR_DEFLATE, inflate
 from ottla.common.runtime.logging import Event, Severity, emit
+from ottla.common.runtime.scheduler import Work, give_way
 from ottla.common.runtime.weak_calls import weakly
 from ottla.model.errors import (
     InvalidRequestError,
@@ -70,6 +74,11 @@ end, and further large messages show as growth of the memory.
 GRPC_REQUEST_COPIES: Final = 4
 """Copies of a message that gRPC and protobuf hold while it is received."""
 
+ANNOUNCED_BYTES_PER_S_MIN: Final = 10 * MIB
+"""The rate at which an announced request must arrive while others wait for its memory."""
+
+_STALL_CHECK_S: Final = 0.5
+
 _PARSED_COPIES: Final = 2
 """Copies that remain while a request is served."""
 
@@ -84,6 +93,15 @@ _HARMLESS_SHARE: Final = 32
 """A message, or the growth between two measurements, is harmless up to the free memory divided by
 this. On a busy machine, gRPC can receive eight times a message's size during one of its copies.
 """
+
+
+_COMPRESSED_STARTS: Final = (b"\x1f\x8b", b"\x78\x01", b"\x78\x5e", b"\x78\x9c", b"\x78\xda")
+"""The first bytes of gzip and deflate. Those of deflate can also begin field 15 of a message."""
+
+
+def looks_compressed(message: bytes) -> bool:
+    """Return whether a request looks compressed, which gRPC does not report."""
+    return message.startswith(_COMPRESSED_STARTS)
 
 
 class Admission:
@@ -115,6 +133,7 @@ class Reception:
         "_admission",
         "_claim",
         "_is_announced",
+        "_stall_check",
         "_takes_turn",
         "_waiting",
         "is_new",
@@ -125,26 +144,22 @@ class Reception:
         self._claim = admission.memory.requests.claim(weakly(self, Reception.resume))
         self._takes_turn = takes_turn
         self._is_announced = False
+        self._stall_check: asyncio.TimerHandle | None = None
         self._waiting: asyncio.Future[None] | None = None
         self.is_new = True
         """Whether the call has not sent an ordinary request yet, or its last one was large."""
 
     async def announce(self, size_bytes: int) -> None:
         """Wait until there is memory for the next request, whose size the client has announced."""
-        budget = self._admission.memory.budget
         if not 0 < size_bytes <= REQUEST_BYTES_MAX:
             raise InvalidRequestError(
                 f"a request of {size_bytes} bytes was announced; the limit is {REQUEST_BYTES_MAX}"
             )
-        if size_bytes > budget.grpc_message_bytes:
-            raise MessageTooLargeError(
-                f"a request of {size_bytes} bytes is too large for a broker with "
-                f"{budget.limit_bytes} bytes of memory; send at most {budget.grpc_message_bytes}, "
-                "or raise the broker's memory limit"
-            )
+        self._check_size(size_bytes)
         self.release()
         await self._account(size_bytes)
         self._is_announced = True
+        self._give_way_after(size_bytes / ANNOUNCED_BYTES_PER_S_MIN)
 
     async def receive(self, read: Callable[[], Coroutine[Any, Any, object]]) -> object:
         """Return the bytes of the next request, or whatever else ``read`` returns at the end.
@@ -163,12 +178,29 @@ class Reception:
         try:
             while not pending.step():
                 await self._wait({} if is_announced else shedding.reading)
+            self._stop_giving_way()
             await self._admit(pending.size_bytes, is_announced=is_announced)
         except BaseException:
             pending.discard(delay_s=GRPC_SHED_PAUSE_MS / 1000)
             self.release()
             raise
         return pending.take()
+
+    async def inflate(self, compressed: bytes) -> bytes:
+        """Return the content of a request that was just received. Raises as :meth:`receive`."""
+        parts, size_bytes = [], 0
+        try:
+            for part in inflate(compressed, GZIP_OR_DEFLATE):
+                size_bytes += len(part)
+                self._check_size(size_bytes)
+                if size_bytes > GRPC_STREAM_WINDOW_BYTES_MIN and part:
+                    await self._account(len(part))
+                parts.append(part)
+                await give_way(Work.WRITE)
+        except zlib.error:
+            return compressed  # Either it only looked compressed, or protobuf will reject it.
+        self._check_copies(size_bytes)
+        return b"".join(parts)
 
     async def check(self, message: bytes, method: str) -> None:
         """Raise unless a request can be parsed within the broker's memory."""
@@ -180,6 +212,7 @@ class Reception:
     def release(self) -> None:
         """Free the turn and the memory: the request was served, or the call has ended."""
         self._admission.turns.leave(self)
+        self._stop_giving_way()
         if self._claim.held_bytes or self._claim.wanted_bytes:
             self._claim.give_all_back()
 
@@ -204,6 +237,22 @@ class Reception:
     def _arrived(self) -> None:
         if not self._admission.shedding.hold_arrived(self):
             self.resume()
+
+    def _give_way_after(self, delay_s: float) -> None:
+        """GRPC does not show how much of a message has arrived, so it counts as stalled then."""
+
+        def check() -> None:
+            self._give_way_after(_STALL_CHECK_S)
+            if self._claim.must_give_way(1000 * _STALL_CHECK_S, 0):
+                self.reject()
+
+        self._stall_check = asyncio.get_running_loop().call_later(delay_s, check)
+
+    def _stop_giving_way(self) -> None:
+        if self._stall_check is not None:
+            self._stall_check.cancel()
+            self._stall_check = None
+            self._claim.received()
 
     async def _account(self, size_bytes: int) -> None:
         if not self._claim.ask(size_bytes * GRPC_REQUEST_COPIES):
@@ -234,8 +283,23 @@ class Reception:
             await self._account(size_bytes)
         elif is_counted:
             self._claim.add(size_bytes * _PARSED_COPIES)
-        if is_large and not self._admission.memory.has_free(size_bytes * (GRPC_REQUEST_COPIES - 1)):
-            raise self._no_memory()
+        self._check_copies(size_bytes)
+
+    def _check_size(self, size_bytes: int) -> None:
+        budget = self._admission.memory.budget
+        if size_bytes > budget.grpc_message_bytes:
+            raise MessageTooLargeError(
+                f"a request of {size_bytes} bytes is too large for a broker with "
+                f"{budget.limit_bytes} bytes of memory; send at most {budget.grpc_message_bytes}, "
+                "or raise the broker's memory limit"
+            )
+
+    def _check_copies(self, size_bytes: int) -> None:
+        """Reject a large request unless its further copies fit into the free memory."""
+        if size_bytes > ORDINARY_REQUEST_BYTES:
+            self._admission.memory.trim_later()
+            if not self._admission.memory.has_free(size_bytes * (GRPC_REQUEST_COPIES - 1)):
+                raise self._no_memory()
 
     async def _wait(self, among: dict[Reception, None]) -> None:
         self._waiting = waiting = asyncio.get_running_loop().create_future()

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import grpc
 from google.protobuf.message import DecodeError
 
-from ottla.broker.grpc.admission import Reception
+from ottla.broker.grpc.admission import Reception, looks_compressed
 from ottla.broker.grpc.call_work import WORK_BY_METHOD
 from ottla.broker.grpc.callers import client_id_in, host_of
 from ottla.broker.grpc.calls import Calls
@@ -73,6 +73,8 @@ class AdmittedContext:
         message = await self.reception.receive(self._context.read)
         if not isinstance(message, bytes):
             return message
+        if looks_compressed(message):
+            message = await self.reception.inflate(message)
         method, unchecked_bytes, deserialize = self._parser
         if len(message) > unchecked_bytes:
             await self.reception.check(message, method)

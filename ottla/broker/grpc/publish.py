@@ -16,6 +16,7 @@ from ottla.cluster.api.publish import (
     Published,
     PublishService,
     PublishStream,
+    Schedule,
 )
 from ottla.common.grpc.streams import next_request
 from ottla.common.runtime.futures import may_go_unretrieved
@@ -111,6 +112,16 @@ def _publication(request: pubsub_pb2.PublishRequest) -> Publication:
             request.key_schema or not request.HasField("key_schema"),
             request.schema or not request.HasField("schema"),
         ],
+        _schedule(request.schedule) if request.HasField("schedule") else None,
+    )
+
+
+def _schedule(given: pubsub_pb2.Schedule) -> Schedule:
+    return Schedule(
+        delay_ms=given.delay_ms if given.HasField("delay_ms") else None,
+        not_before_ms=given.not_before_ms if given.HasField("not_before_ms") else None,
+        cancels=given.cancel,
+        id=given.id.encode(),
     )
 
 

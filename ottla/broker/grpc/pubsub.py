@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from ottla.broker.grpc.calls import Calls
 from ottla.broker.grpc.publish import PublishCall, publish
-from ottla.broker.grpc.subscribe import serve_subscribe
+from ottla.broker.grpc.subscribe import SubscribeCall
 from ottla.cluster.api.publish import PublishService
 from ottla.cluster.api.services import Services
 from ottla.v1 import pubsub_pb2, pubsub_pb2_grpc
@@ -40,8 +40,7 @@ class PubSubServicer(pubsub_pb2_grpc.PubSubServicer):
         service = self._services.subscribe
         assert service is not None, "a broker's services include it"
         async with self._calls.stream("Subscribe", context) as call:
-            reservation = self._calls.memory.responses.reservation(copies=2)
-            await serve_subscribe(service, context, call.end, reservation)
+            await SubscribeCall(context, self._calls.memory.responses).run(service, call.end)
 
     @property
     def _publish(self) -> PublishService:

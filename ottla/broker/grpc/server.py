@@ -146,6 +146,7 @@ def _memory_options(budget: MemoryBudget) -> list[tuple[str, int]]:
     return [
         ("grpc.max_allowed_incoming_connections", budget.grpc_connections),
         ("grpc.max_receive_message_length", budget.grpc_message_bytes),
+        ("grpc.per_message_decompression", 0),  # Admission does that, within the broker's memory.
         *fixed_window(budget.grpc_window_bytes),
     ]
 

@@ -1,29 +1,26 @@
-"""One ``Subscribe`` call: the reader passes on acknowledgements, and the writer sends deliveries.
+"""One ``Subscribe`` call: a reader passes on acknowledgements, and writers send deliveries.
 
-The writer asks for a delivery only when gRPC has taken the previous one, so flow control reaches
-the leaders. With a group, closing the client's side ends the call once all outcomes are stored.
+Each topic has a subscription and a writer of its own. A writer asks for a delivery only when gRPC
+has taken its previous one, so flow control reaches the leaders. With a group, closing the client's
+side ends the call once all outcomes are stored.
 """
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from ottla.broker.grpc.record_messages import received_records
 from ottla.broker.grpc.slow_readers import start_sending
-from ottla.cluster.api.access import CLIENT_ID
-from ottla.cluster.api.gate import StreamEnd
-from ottla.cluster.api.subscribe import (
-    Acknowledgements,
-    Delivery,
-    FromOffsets,
-    FromTime,
-    Start,
-    SubscribeRequest,
-    SubscribeService,
-    Subscription,
+from ottla.broker.grpc.subscribe_requests import (
+    acknowledgements_by_subscription,
+    check_unchanged,
+    joined_positions,
+    requests_in,
 )
+from ottla.cluster.api.gate import StreamEnd
+from ottla.cluster.api.subscribe import Delivery, SubscribeService, Subscription
 from ottla.common.grpc.streams import next_request, send_whole
-from ottla.common.runtime.response_memory import Reservation
+from ottla.common.runtime.response_memory import Reservation, ResponseMemory
 from ottla.common.runtime.scheduler import Work, start_scheduled
 from ottla.common.runtime.sharing import joined_once
 from ottla.model.errors import InvalidRequestError
@@ -36,94 +33,116 @@ RESPONSE_RECORDS_MAX: Final = 2_000
 """Records in one response, which is encoded in under a millisecond."""
 
 
-async def serve_subscribe(
-    service: SubscribeService, context: Context, end: StreamEnd, reservation: Reservation
-) -> None:
-    """Serve one call until the client ends it; raises what the service raises."""
-    first: pb.SubscribeRequest | None = await next_request(context)
-    if first is None:
-        raise InvalidRequestError("the stream ended without a request; send the topic first")
-    subscription = await service.subscribe(_request(first))
-    tasks = [
-        start_scheduled(_read(subscription, context, first), Work.WRITE),
-        start_scheduled(_write(subscription, context, reservation), Work.READ),
-    ]
-    try:
-        done = await _first_to_end(tasks, end)
-        for task in tasks:
-            task.cancel()
-        done.result()
-        await subscription.finish()
-    finally:
-        subscription.close()
-        for task in tasks:
-            task.cancel()
+class SubscribeCall:
+    """See the module."""
+
+    def __init__(self, context: Context, memory: ResponseMemory) -> None:
+        self._context = context
+        self._memory = memory
+        self._first = pb.SubscribeRequest()
+        self._by_topic: dict[str, Subscription] = {}
+        self._by_id: dict[str, Subscription] = {}
+        self._positions: dict[str, str] = {}
+        """By topic, after the responses that were written."""
+        self._writing = asyncio.Lock()
+
+    async def run(self, service: SubscribeService, end: StreamEnd) -> None:
+        """Serve until the client ends the call; raises what the service raises."""
+        tasks: list[asyncio.Task[None]] = []
         try:
+            await self._open(service)
+            tasks.append(start_scheduled(self._read(), Work.WRITE))
+            tasks += (start_scheduled(self._deliver(each), Work.READ) for each in self._by_topic)
+            if self._first.heartbeat_ms:
+                tasks.append(start_scheduled(self._send_heartbeats(), Work.READ))
+            done = await _first_to_end(tasks, end)
+            for task in tasks:
+                task.cancel()
+            done.result()
+            await _all(each.finish() for each in self._by_topic.values())
+        finally:
+            for subscription in self._by_topic.values():
+                subscription.close()
+            for task in tasks:
+                task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _open(self, service: SubscribeService) -> None:
+        first: pb.SubscribeRequest | None = await next_request(self._context)
+        if first is None:
+            raise InvalidRequestError("the stream ended without a request; send the topic first")
+        self._first = first
+        for request in requests_in(first):
+            subscription = self._by_topic[request.topic] = await service.subscribe(request)
+            opening = await subscription.receive()
+            self._by_id[opening.subscription_id] = subscription
+            self._positions[request.topic] = opening.position
+        await send_whole(self._context.write(self._position()))
+
+    async def _read(self) -> None:
+        message: pb.SubscribeRequest | None = self._first
+        while message is not None:
+            check_unchanged(message, self._first)
+            for found, given in acknowledgements_by_subscription(message, self._by_id).items():
+                found.acknowledge(given)
+            message = await next_request(self._context)
+        if not (self._first.group or self._first.queue):
+            await asyncio.Event().wait()  # There is nothing to acknowledge, so reading goes on.
+
+    async def _deliver(self, topic: str) -> None:
+        reservation = self._memory.reservation(copies=2)
+        try:
+            while True:
+                await self._deliver_once(topic, reservation)
+                reservation.release()
         finally:
             reservation.release()
 
-
-def _request(message: pb.SubscribeRequest) -> SubscribeRequest:
-    start: Start | FromTime | FromOffsets = Start.LATEST if message.latest else Start.EARLIEST
-    if message.HasField("timestamp_ms"):
-        start = FromTime(message.timestamp_ms)
-    elif message.HasField("offsets"):
-        start = FromOffsets(dict(message.offsets.by_partition))
-    return SubscribeRequest(
-        topic=message.topic,
-        group=message.group,
-        queue=message.queue,
-        start=start,
-        position=message.position,
-        read_uncommitted=message.read_uncommitted,
-        max_unacknowledged=message.max_unacknowledged,
-        ack_timeout_ms=message.ack_timeout_ms,
-        client_id=CLIENT_ID.get(),
-    )
-
-
-async def _read(subscription: Subscription, context: Context, first: pb.SubscribeRequest) -> None:
-    message: pb.SubscribeRequest | None = first
-    while message is not None:
-        if message.topic not in {"", first.topic} or message.group not in {"", first.group}:
-            raise InvalidRequestError("a stream cannot change its topic or group; open another one")
-        after_ms = message.retry_after_ms if message.HasField("retry_after_ms") else None
-        subscription.acknowledge(
-            Acknowledgements(
-                accept=message.ack,
-                retry=message.retry,
-                reject=message.reject,
-                retry_after_ms=after_ms,
-                reason=message.reason,
-            )
-        )
-        message = await next_request(context)
-    if not (first.group or first.queue):
-        await asyncio.Event().wait()  # There is nothing to acknowledge, so reading goes on.
-
-
-async def _write(subscription: Subscription, context: Context, reservation: Reservation) -> None:
-    while True:
-        delivery = await subscription.receive(
+    async def _deliver_once(self, topic: str, reservation: Reservation) -> None:
+        delivery = await self._by_topic[topic].receive(
             max_records=RESPONSE_RECORDS_MAX, reservation=reservation
         )
-        response = await joined_once(delivery.encodings, "grpc", _response(delivery))
+        response = await joined_once(delivery.encodings, "grpc", _response(topic, delivery))
+        position = delivery.position
         del delivery  # A slow reader holds only the response.
-        start_sending(reservation, context)
-        await send_whole(context.write(response))
-        del response  # An idle stream must not hold it.
-        reservation.release()
+        async with self._writing:
+            self._positions[topic] = position
+            if self._first.topics:
+                response += self._position()  # Of two values of a field, the later one counts.
+            start_sending(reservation, self._context)
+            await send_whole(self._context.write(response))
+
+    async def _send_heartbeats(self) -> None:
+        while True:
+            await asyncio.sleep(self._first.heartbeat_ms / 1000)
+            async with self._writing:
+                await send_whole(self._context.write(self._position()))
+
+    def _position(self) -> bytes:
+        positions, first = self._positions, self._first
+        position = joined_positions(positions) if first.topics else positions[first.topic]
+        return pb.SubscribeResponse(position=position).SerializeToString()
 
 
-def _response(delivery: Delivery) -> Iterator[bytes]:
+def _response(topic: str, delivery: Delivery) -> Iterator[bytes]:
     """Yield the pieces of a response: concatenated protobuf messages are read as one."""
     yield pb.SubscribeResponse(
-        position=delivery.position, ack_id=delivery.ack_id, expired_ack_ids=delivery.expired_ack_ids
+        topic=topic,
+        position=delivery.position,
+        ack_id=delivery.ack_id,
+        expired_ack_ids=delivery.expired_ack_ids,
+        stored_ack_ids=delivery.stored_ack_ids,
     ).SerializeToString()
     ack_ids = iter(delivery.ack_ids()) if delivery.subscription_id else None
     for part in delivery.parts:
         yield received_records(part.records, part.partition, part.delivery_count, ack_ids)
+
+
+async def _all(calls: Iterable[Awaitable[None]]) -> None:
+    """Wait for all calls, and then raise the first error."""
+    for outcome in await asyncio.gather(*calls, return_exceptions=True):
+        if outcome is not None:
+            raise outcome
 
 
 async def _first_to_end(tasks: list[asyncio.Task[None]], end: StreamEnd) -> asyncio.Task[None]:

@@ -63,10 +63,7 @@ from ottla.broker.kafka.groups.txn_offset_commit import TxnOffsetCommitHandler
 from ottla.broker.kafka.handling import Connection, ServedApi, served
 from ottla.broker.kafka.metadata.advertised import address_for
 from ottla.broker.kafka.metadata.api_versions import (
-    GROUP_FEATURE,
-    GROUP_FEATURE_LEVEL,
-    TRANSACTION_FEATURE,
-    TRANSACTION_FEATURE_LEVEL,
+    FIXED_FEATURES,
     ApiVersionsHandler,
     Feature,
     Features,
@@ -132,11 +129,7 @@ def all_apis(
             name: Feature(1, highest, levels.get(name, 0))
             for name, highest in SUPPORTED_FEATURES.items()
         }
-        # The groups of KIP-848 are there whatever the cluster has agreed on.
-        by_name[GROUP_FEATURE] = Feature(0, GROUP_FEATURE_LEVEL, GROUP_FEATURE_LEVEL)
-        by_name[TRANSACTION_FEATURE] = Feature(
-            0, TRANSACTION_FEATURE_LEVEL, TRANSACTION_FEATURE_LEVEL
-        )
+        by_name |= {name: Feature(0, level, level) for name, level in FIXED_FEATURES.items()}
         return Features(services.cluster.image.metadata_offset, by_name)
 
     versions = ApiVersionsHandler(

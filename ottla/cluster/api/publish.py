@@ -30,6 +30,15 @@ class RecordToPublish(Struct, frozen=True, gc=False):
     timestamp_ms: int | None = None
 
 
+class Schedule(Struct, frozen=True, kw_only=True):
+    """When records are delivered. ``Schedule`` in ``pubsub.proto`` explains the fields."""
+
+    delay_ms: int | None = None
+    not_before_ms: int | None = None
+    cancels: bool = False
+    id: bytes = b""
+
+
 class Publication(Struct, frozen=True):
     """One request. ``PublishRequest`` in ``proto/ottla/v1/pubsub.proto`` explains the fields."""
 
@@ -45,13 +54,14 @@ class Publication(Struct, frozen=True):
     partition_count: int = 0
     json_parts: Collection[Part] = ()
     """What is encoded if the topic has a schema for it, unless it names a schema already."""
+    schedule: Schedule | None = None
 
 
 class Published(Struct, frozen=True):
     """Where the records of one request are committed."""
 
     positions: list[tuple[int, int]]
-    """The partition and offset of each record, in the order of the request."""
+    """The partition and offset of each record, in the order of the request, unless scheduled."""
     partition_count: int
     """How many partitions the topic has now."""
     is_repeat: bool = False

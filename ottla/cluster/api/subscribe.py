@@ -24,6 +24,7 @@ from ottla.common.record.subscription_ids import (
     parse_group_position,
 )
 from ottla.common.record.varint import encode
+from ottla.model.errors import InvalidRequestError
 from ottla.model.limits import MIB
 
 if TYPE_CHECKING:
@@ -96,6 +97,8 @@ class Delivery(Struct, frozen=True, kw_only=True):
     first_number: int = 0
     expired_ack_ids: Sequence[str] = ()
     """Those given to :meth:`Subscription.acknowledge` that came too late to count."""
+    stored_ack_ids: Sequence[str] = ()
+    """Those given with :attr:`Acknowledgements.confirms` whose outcomes are stored."""
     encodings: dict[Hashable, Any] | None = None
     """Set if other subscriptions may get this very delivery; see
     :mod:`ottla.common.runtime.sharing`."""
@@ -137,15 +140,26 @@ class Delivery(Struct, frozen=True, kw_only=True):
 
 
 class Acknowledgements(Struct, frozen=True, kw_only=True):
-    """Acknowledgement ids by outcome. Only a queue can retry and reject."""
+    """Acknowledgement ids by outcome. Only a queue can retry, reject and give back."""
 
     accept: Sequence[str] = ()
     retry: Sequence[str] = ()
     reject: Sequence[str] = ()
+    give_back: Sequence[str] = ()
     retry_after_ms: int | None = None
     """Replaces the group's back-off."""
     reason: str = ""
     """For dead letters."""
+    confirms: bool = False
+    """Whether a later delivery must report each id as stored or expired."""
+
+
+def check_ack_id_count(count: int) -> None:
+    """Raise :exc:`InvalidRequestError` if a request has too many acknowledgement ids."""
+    if count > ACK_IDS_MAX:
+        raise InvalidRequestError(
+            f"the request has {count} acknowledgement ids; send at most {ACK_IDS_MAX} at a time"
+        )
 
 
 class Subscription(Protocol):
@@ -181,10 +195,10 @@ class Subscription(Protocol):
         """
 
     async def finish(self) -> None:
-        """Store the acknowledgements and leave the group; raises if they were not stored."""
+        """Store the acknowledgements, give back the other jobs, and leave; raises if that fails."""
 
     def close(self) -> None:
-        """Do what :meth:`finish` does, in the background. Harmless a second time."""
+        """End in the background. Unlike with :meth:`finish`, unfinished jobs use an attempt."""
 
 
 class SubscribeService(Protocol):

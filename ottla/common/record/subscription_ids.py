@@ -74,6 +74,11 @@ def ack_id_of(subscription_id: str, first_number: int, end_number: int) -> str:
     return f"{subscription_id}.{first_number}-{end_number}"
 
 
+def subscription_of(ack_id: str) -> str:
+    """Return the subscription of an acknowledgement id, which is not checked."""
+    return ack_id.partition(".")[0]
+
+
 def parse_ack_id(ack_id: str) -> tuple[str, int, int]:
     """Return the subscription, the first number and the end; raise :exc:`InvalidRequestError`."""
     if (match := _ACK_ID.fullmatch(ack_id)) is not None:

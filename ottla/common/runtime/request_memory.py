@@ -9,6 +9,9 @@ without waiting.
 
 One waiting request may always proceed, or half-received requests could deadlock. The next one
 proceeds only after that one has been served, so the limit is exceeded by at most one request.
+
+While requests wait, a client that holds memory for a half-received request must keep sending it,
+or its protocol drops that request.
 """
 
 import sys
@@ -17,10 +20,17 @@ from collections.abc import Callable
 from typing import Final
 
 from ottla.common.runtime.garbage_collection import count_large_request
-from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS
+from ottla.model.limits import KAFKA_STALLED_CROWDED_TIME_MAX_MS, KIB, MIB
 
 KAFKA_STALLED_TIME_MAX_MS: Final = 60_000
 """A Kafka client that reads none of its response for this long is disconnected."""
+
+UPLOAD_BYTES_PER_S_MIN: Final = 1 * MIB
+UPLOAD_LAG_MAX_MS: Final = 3_000
+"""While others wait for memory, a request may fall behind that rate by this much."""
+
+_HARMLESS_BYTES: Final = 64 * KIB
+"""A client that holds no more than this never has to give way."""
 
 
 class RequestMemory:
@@ -89,12 +99,13 @@ class RequestMemory:
 class Claim:
     """What one connection holds of the memory."""
 
-    __slots__ = ("_memory", "_unserved_bytes", "held_bytes", "resume", "wanted_bytes")
+    __slots__ = ("_lag_ms", "_memory", "_unserved_bytes", "held_bytes", "resume", "wanted_bytes")
 
     def __init__(self, memory: RequestMemory, resume: Callable[[], None]) -> None:
         self._memory = memory
         self._unserved_bytes = 0
         """What must be given back before a request that exceeded the bound has been served."""
+        self._lag_ms = 0.0
         self.resume = resume
         self.held_bytes = 0
         self.wanted_bytes = 0
@@ -112,6 +123,13 @@ class Claim:
         exempt_bytes = 0 if memory._exempt is None else memory._exempt.held_bytes  # noqa: SLF001
         return memory.used_bytes - exempt_bytes > memory._overdrawn_bytes  # noqa: SLF001
 
+    def must_give_way(self, elapsed_ms: float, received_bytes: int) -> bool:
+        """Note how much of a request has arrived in a while; return whether to drop it."""
+        gained_ms = 1000 * received_bytes / UPLOAD_BYTES_PER_S_MIN
+        self._lag_ms = min(max(0, self._lag_ms + elapsed_ms - gained_ms), UPLOAD_LAG_MAX_MS)
+        is_needed = self._memory.is_awaited and self.held_bytes > _HARMLESS_BYTES
+        return is_needed and self._lag_ms == UPLOAD_LAG_MAX_MS
+
     def add(self, size: int) -> None:
         """Count a small buffer, whether or not there is room."""
         self.held_bytes += size
@@ -128,6 +146,7 @@ class Claim:
 
     def received(self) -> None:
         """A large request is whole; if it exceeded the bound, another may once it is served."""
+        self._lag_ms = 0
         if self._memory._exempt is self and not self.awaits_serving:  # noqa: SLF001
             self._unserved_bytes = self.held_bytes
 

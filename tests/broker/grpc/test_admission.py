@@ -1,14 +1,17 @@
 """gRPC requests are received in turns, wait for memory, and are shed when that runs out."""
 
 import asyncio
+import gzip
 
 import pytest
 
-from ottla.broker.grpc.admission import Admission
+from ottla.broker.grpc.admission import Admission, looks_compressed
 from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
 from ottla.model.limits import BATCH_BYTES_MAX, GIB, MIB, REQUEST_BYTES_MAX
 from ottla.model.memory_budget import MemoryBudget
+from ottla.v1.pubsub_pb2 import SubscribeRequest
+from tests.support.polling import until
 
 LARGE = bytes(30 * MIB)
 NEVER_MS = 3_600_000
@@ -306,3 +309,42 @@ async def test_an_announcement_beyond_the_memory_names_the_limit() -> None:
 
     with pytest.raises(MessageTooLargeError, match=f"at most {20 * MIB}"):
         await reception.announce(21 * MIB)
+
+
+async def test_a_compressed_request_waits_for_the_memory_of_its_content() -> None:
+    admission, compressed = Process().admission, gzip.compress(LARGE, 1)
+    first, second = (admission.reception(brings_records=True) for _ in range(2))
+    assert await first.inflate(compressed) == LARGE
+
+    waiting = asyncio.create_task(second.inflate(compressed))
+    await until(lambda: admission.memory.requests.is_awaited)
+    first.release()
+
+    assert await waiting == LARGE
+
+
+async def test_a_request_that_expands_beyond_the_limit_names_it() -> None:
+    reception = Admission(BrokerMemory(MemoryBudget(5 * MIB))).reception(brings_records=True)
+
+    with pytest.raises(MessageTooLargeError, match=f"send at most {MIB}"):
+        await reception.inflate(gzip.compress(bytes(2 * MIB)))
+
+
+async def test_a_request_that_only_looks_compressed_is_left_unchanged() -> None:
+    message = SubscribeRequest(retry_after_ms=1).SerializeToString()
+    assert looks_compressed(message)
+
+    assert await Process().admission.reception(brings_records=False).inflate(message) == message
+
+
+@pytest.mark.extended
+async def test_an_announced_request_that_stalls_gives_way() -> None:
+    admission = Process().admission
+    stalled, waiting = (admission.reception(brings_records=True) for _ in range(2))
+    await stalled.announce(17 * MIB)
+    receiving = asyncio.create_task(stalled.receive(asyncio.Event().wait))
+
+    await waiting.announce(17 * MIB)
+
+    with pytest.raises(ThrottlingQuotaExceededError):
+        await receiving

@@ -128,3 +128,31 @@ async def test_producer_may_not_use_the_id_of_a_publisher(broker):
     builder.append(key=None, value=b"a", timestamp_ms=NOW_MS)
 
     assert (await broker.append(builder.build())).error.code == types_pb2.Error.INVALID_RECORD
+
+
+async def test_a_numbered_request_of_several_batches_is_appended_once_and_in_order(broker):
+    values = [b"%d" % number * 100 for number in range(1_000, 4_000)]
+
+    first, repeat = [await publish(broker, *values, sequence=1) for _ in range(2)]
+
+    assert positions(first) == positions(repeat) == [(0, offset) for offset in range(len(values))]
+    assert (await broker.log_ends())["web-0"] == len(values)
+
+
+async def test_a_reused_number_appends_none_of_its_further_batches(broker):
+    await broker.create_topic("small", partitions=1, max_message_bytes="1000")
+    await publish(broker, b"first", topic="small", sequence=1)
+
+    reused = publish(broker, *[bytes(300)] * 9, topic="small", sequence=1)
+
+    assert await refusal(reused) == CONFLICT
+    assert (await broker.log_ends())["small-0"] == 1
+
+
+@pytest.mark.parametrize("compression", [grpc.Compression.Gzip, grpc.Compression.Deflate])
+async def test_a_compressed_request_is_served(broker, compression):
+    stub = pubsub_pb2_grpc.PubSubStub(broker.channel)
+
+    response = await stub.Publish(request(*[bytes(100_000)] * 3), compression=compression)
+
+    assert positions(response) == [(0, 0), (0, 1), (0, 2)]

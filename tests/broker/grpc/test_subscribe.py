@@ -7,11 +7,12 @@ from contextlib import suppress
 import grpc
 import pytest
 
-from ottla.client import Admin, Producer
+from ottla.client import Admin, ConfigChange, ConfigResource, Producer
 from ottla.model.image import QuotaEntity
 from ottla.v1 import pubsub_pb2 as pb
 from ottla.v1 import pubsub_pb2_grpc, topics_pb2
 from tests.broker.grpc.running_broker import RunningBroker
+from tests.support.polling import until
 
 SETTINGS = {
     "transaction.state.log.num.partitions": "1",
@@ -29,9 +30,9 @@ async def broker(request):
     await running.end()
 
 
-async def publish(broker, *values, partition=0):
+async def publish(broker, *values, partition=0, topic="web"):
     records = [{"value": value} for value in values]
-    request = pb.PublishRequest(topic="web", records=records, partition=partition)
+    request = pb.PublishRequest(topic=topic, records=records, partition=partition)
     await pubsub_pb2_grpc.PubSubStub(broker.channel).Publish(request)
 
 
@@ -182,3 +183,133 @@ async def test_a_fetch_quota_slows_a_subscriber_down():
         assert time.monotonic() - began_s > 1
     finally:
         await broker.end()
+
+
+async def attempts(stream, count):
+    return [record.delivery_count for record in await receive(stream, count)]
+
+
+async def test_jobs_that_are_given_back_keep_their_attempts(broker):
+    await publish(broker, b"a")
+    stream = await subscribe(broker, queue=True)
+    (job,) = await receive(stream, 1)
+
+    await stream.write(pb.SubscribeRequest(give_back=[job.ack_id]))
+
+    assert await attempts(stream, 1) == [1]
+
+
+@pytest.mark.parametrize(("is_orderly", "attempt"), [(True, 1), (False, 2)])
+async def test_only_an_orderly_end_gives_the_unacknowledged_jobs_back(broker, is_orderly, attempt):
+    await publish(broker, b"a")
+    stream = await subscribe(broker, queue=True)
+    await receive(stream, 1)
+
+    if is_orderly:
+        await stream.done_writing()
+    else:
+        stream.cancel()
+    await stream.code()
+
+    assert await attempts(await subscribe(broker, queue=True), 1) == [attempt]
+
+
+@pytest.mark.parametrize("mode", [{"group": "g"}, {"queue": True}])
+async def test_a_confirmed_acknowledgement_survives_a_loss_of_power(broker, mode):
+    await publish(broker, b"a", b"b")
+    stream = await subscribe(broker, **mode)
+    first, _ = await receive(stream, 2)
+    await stream.write(pb.SubscribeRequest(ack=[first.ack_id], confirm=True))
+    assert (await stream.read()).stored_ack_ids == [first.ack_id]
+
+    await broker.crash_and_start()
+
+    assert await values(await subscribe(broker, **mode), 1) == [b"b"]
+
+
+async def test_a_group_confirms_an_acknowledgement_only_after_the_earlier_ones(broker):
+    await publish(broker, b"a", b"b")
+    stream = await subscribe(broker, group="g", heartbeat_ms=1_000)
+    first, second = await receive(stream, 2)
+    await stream.write(pb.SubscribeRequest(ack=[second.ack_id], confirm=True))
+    assert not (await stream.read()).stored_ack_ids
+
+    await stream.write(pb.SubscribeRequest(ack=[first.ack_id]))
+
+    while not (stored := (await stream.read()).stored_ack_ids):
+        pass
+    assert stored == [second.ack_id]
+
+
+async def test_a_heartbeat_has_the_position_after_the_last_records(broker):
+    await publish(broker, b"a")
+    stream = await subscribe(broker, heartbeat_ms=1_000)
+    while not (delivered := await stream.read()).records:
+        pass
+
+    heartbeat = await stream.read()
+
+    assert (list(heartbeat.records), heartbeat.position) == ([], delivered.position)
+
+
+@pytest.mark.parametrize(
+    "mode", [{}, {"group": "g"}, {"queue": True}, {"queue": True, "group": "g"}]
+)
+async def test_a_stream_with_several_topics_continues_in_each(broker, mode):
+    await broker.create_topic("app")
+
+    async def read_one_of_each(value, position):
+        for topic in ("web", "app"):
+            await publish(broker, value, topic=topic)
+        stream = await subscribe(broker, "", topics=["web", "app"], position=position, **mode)
+        responses = [await stream.read() for _ in range(2)]
+        await stream.write(pb.SubscribeRequest(ack=[each.ack_id for each in responses]))
+        await stream.done_writing()
+        if mode:
+            assert await stream.code() is grpc.StatusCode.OK
+        found = sorted((each.topic, it.value) for each in responses for it in each.records)
+        return found, responses[-1].position
+
+    first, position = await read_one_of_each(b"1", "")
+    second, _ = await read_one_of_each(b"2", position)
+
+    assert (first, second) == ([("app", b"1"), ("web", b"1")], [("app", b"2"), ("web", b"2")])
+
+
+@pytest.mark.parametrize(
+    ("fields", "status"),
+    [
+        ({"topic": "web", "topics": ["web"]}, "INVALID_ARGUMENT"),
+        ({"topic": "", "topics": ["web"], "position": "of-one-topic"}, "INVALID_ARGUMENT"),
+        ({"topic": "", "topics": ["web"] * 101}, "INVALID_ARGUMENT"),
+        ({"topic": "", "topics": ["web", "missing"]}, "NOT_FOUND"),
+        ({"heartbeat_ms": 5}, "INVALID_ARGUMENT"),
+    ],
+)
+async def test_a_wrong_first_message_ends_the_call(broker, fields, status):
+    assert await status_of(subscribe(broker, **fields)) == status
+
+
+async def test_the_brokers_create_a_missing_dead_letter_topic_if_they_are_told_to(broker):
+    creates = ConfigChange("errors.deadletterqueue.auto.create.topics.enable", "true")
+    of_group = [
+        ConfigChange("errors.deadletterqueue.topic.name", "dlq.new"),
+        ConfigChange("errors.deadletterqueue.copy.record.enable", "true"),
+        ConfigChange("share.auto.offset.reset", "earliest"),
+        ConfigChange("share.assignment.interval.ms", "0"),
+    ]
+    async with Admin(str(broker.broker.grpc_address)) as admin:
+        await admin.alter_configs(
+            {ConfigResource.all_brokers(): [creates], ConfigResource.group("g"): of_group}
+        )
+    await publish(broker, b"bad")
+    stream = await subscribe(broker, queue=True, group="g")
+
+    await stream.write(pb.SubscribeRequest(reject=[(await stream.read()).ack_id]))
+
+    await until(lambda: has_log(broker, "dlq.new-0"))
+    assert await values(await subscribe(broker, "dlq.new"), 1) == [b"bad"]
+
+
+async def has_log(broker, name):
+    return name in await broker.log_ends()

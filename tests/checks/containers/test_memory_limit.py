@@ -2,14 +2,17 @@
 
 import asyncio
 import os
+import random
 import re
 import time
 from collections.abc import Iterator
+from functools import cache
 from typing import Any
 
 import pytest
 
 from ottla.model.limits import BATCH_BYTES_MAX, MIB
+from tests.checks.containers import floods
 from tests.checks.containers.compose import READY_TIMEOUT_S, is_ready
 from tests.checks.containers.floods import LARGE_BYTES, PRODUCE, Clients, produce_request
 from tests.support.repository import ROOT
@@ -18,6 +21,7 @@ pytestmark = [pytest.mark.containers, pytest.mark.timeout(1200)]
 
 LIMIT_BYTES = 512 * MIB
 SERVED_OR_REJECTED = {"OK", "RESOURCE_EXHAUSTED"}
+FLOOD_S = 6
 SIZES = {"ordinary": 1_000_000, "large": LARGE_BYTES}
 
 
@@ -28,7 +32,9 @@ class Limited:
         self.container = container
 
     def clients(self) -> Clients:
-        return Clients(grpc_port=self._port(7092), kafka_port=self._port(9092))
+        return Clients(
+            grpc_port=self._port(7092), kafka_port=self._port(9092), http_port=self._port(8092)
+        )
 
     def start(self) -> None:
         self.container.start()
@@ -55,6 +61,8 @@ async def fill(broker: Limited) -> None:
     async with broker.clients() as clients:
         await clients.create("ordinary", count=60, size_bytes=SIZES["ordinary"])
         await clients.create("large", count=2, size_bytes=SIZES["large"])
+        await clients.create("flooded", count=0, size_bytes=0, **{"retention.bytes": "100000000"})
+        await clients.create("compacted", count=0, size_bytes=0, **{"cleanup.policy": "compact"})
 
 
 @pytest.fixture(scope="module")
@@ -128,6 +136,48 @@ async def test_streams_that_all_turn_to_large_requests_are_shed(limited: Limited
 
     # Python's client reports INTERNAL if a call ends while it writes.
     assert set(codes) <= {*SERVED_OR_REJECTED, "INTERNAL"}
+    limited.check_alive()
+
+
+@cache
+def encoded(protocol: str, size_bytes: int, *, compressed: bool) -> bytes:
+    make = {"grpc": floods.publish_message, "http": floods.http_request}
+    return make.get(protocol, floods.kafka_request)(size_bytes, compressed=compressed)
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("MIXES", "3"))))
+async def test_no_mix_of_requests_gets_it_killed_or_stops_other_writers(limited, seed) -> None:
+    draw = random.Random(seed)
+    kinds = [
+        (
+            draw.choice(["grpc", "grpc", "http", "kafka"]),
+            draw.choice([1_000_000, 7_000_000, LARGE_BYTES, 99_000_000]),
+            draw.random() < 0.5,
+            draw.random() < 0.3,
+        )
+        for _ in range(draw.choice([1, 2, 5, 20]))
+    ]
+    async with limited.clients() as clients:
+        sends = []
+        for protocol, size_bytes, compressed, stalls in draw.choices(kinds, k=100):
+            request = encoded(protocol, size_bytes, compressed=compressed)
+            if protocol == "grpc":
+                sends.append((await clients.open_stream()).send(request, stalls=stalls))
+            else:
+                sends.append(clients.upload(protocol, request, stalls=stalls))
+        readers = [await ask("large") for ask in (clients.ask_by_kafka, clients.ask_by_grpc) * 5]
+        flood = list(map(asyncio.create_task, sends))
+        await asyncio.wait(flood, timeout=FLOOD_S)
+        limited.check_alive()
+        small = produce_request("flooded", 1_000, as_batch=True)
+        async with asyncio.timeout(60):
+            while not (await clients.send_at_once(PRODUCE, small, calls=1, connections=1))["OK"]:
+                pass  # The broker had no memory, and said so.
+        for each in flood:
+            each.cancel()
+        await asyncio.wait(flood)
+        del readers
+
     limited.check_alive()
 
 

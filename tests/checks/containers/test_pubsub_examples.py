@@ -1,18 +1,14 @@
-"""The examples in Go, Node, Java and curl publish and receive everything while their broker dies.
+"""The examples in Go, Node, Java and curl publish everything while their broker dies.
 
 They run against ``docker-compose.yml``, and against broker processes (``-k processes``).
 """
 
 import asyncio
 import json
-import os
 import shutil
 import subprocess
-import sys
 import time
 import urllib.request
-from contextlib import asynccontextmanager
-from pathlib import Path
 
 import pytest
 
@@ -21,35 +17,17 @@ from ottla.testing.broker_process import hold_free_port
 from ottla.testing.cluster_processes import ClusterProcesses
 from ottla.testing.link_proxy import LinkProxy
 from tests.support.polling import until
+from tests.support.pubsub_examples import LANGUAGES, build, running
 from tests.support.repository import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
 NUMBERS = list(range(1, 51))
-EXAMPLES = {
-    # The tool that is needed, the command that builds, and the command that runs.
-    "go": ("go", "./build.sh", "./example"),
-    "node": ("npm", "npm install", "node main.mjs"),
-    "java": (
-        "mvn",
-        "mvn -q -B compile dependency:copy-dependencies",
-        "java -cp target/classes:target/dependency/* Main",
-    ),
-}
 
 
-@pytest.fixture(scope="module", params=EXAMPLES)
+@pytest.fixture(scope="module", params=LANGUAGES)
 def example(request, tmp_path_factory):
-    tool, build, run = EXAMPLES[request.param]
-    if shutil.which(tool) is None:
-        pytest.skip(f"{tool} is not installed")
-    copy = tmp_path_factory.mktemp(request.param)
-    directory = Path("examples", "pubsub", request.param)
-    for each in ("proto", directory):
-        shutil.copytree(ROOT / each, copy / each)
-    environment = {**os.environ, "PROTOC": f"{sys.executable} -m grpc_tools.protoc"}
-    subprocess.run(build.split(), cwd=copy / directory, env=environment, check=True)
-    return copy / directory, run.split()
+    return build(request.param, tmp_path_factory.mktemp(request.param))
 
 
 @pytest.fixture(params=["processes", "containers"])
@@ -85,77 +63,52 @@ async def stored_records(port):
     return sum(end.offset for end in ends.values())
 
 
-class Run:
-    """A running example, and the numbers that it has printed."""
-
-    def __init__(self, process):
-        self.published, self.received = [], []
-        self.ended = asyncio.create_task(self._follow(process))
-
-    async def _follow(self, process):
-        async for line in process.stdout:
-            event, number = line.decode().split()
-            getattr(self, event).append(int(number))
-        return await process.wait()
-
-    async def outcome(self):
-        return await self.ended, self.published, sorted(self.received)
-
-
-@asynccontextmanager
-async def running(example, ports, topic="numbers"):
-    directory, command = example
-    addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
-    process = await asyncio.create_subprocess_exec(
-        *command, addresses, topic, cwd=directory, stdout=subprocess.PIPE
-    )
-    run = Run(process)
-    try:
-        yield run
-    finally:
-        if process.returncode is None:
-            process.kill()
-        await run.ended
-
-
 @pytest.mark.parametrize("connections", ["closed", "silent"])
-async def test_example_publishes_and_receives_each_record_once_when_its_broker_is_killed(
+async def test_example_publishes_each_record_once_when_its_broker_is_killed(
     example, cluster, connections
 ):
     (victim, survivor), _, kill = cluster
     await create_topic(survivor)
 
     async def has_lost_a_response():
-        return await stored_records(survivor) > len(run.published)
+        return await stored_records(survivor) > len(run.numbers)
 
-    # The link runs on this event loop, so the example cannot finish before the fault.
-    async with LinkProxy(victim) as link, running(example, [link.port, survivor]) as run:
-        await until(lambda: run.received, "the first record", timeout_s=120)
+    async with (
+        LinkProxy(victim) as link,
+        running(example, [link.port, survivor], "publish", "numbers") as run,
+    ):
+        run.send(NUMBERS[:10])
+        await until(lambda: len(run.numbers) == 6, "the first responses", timeout_s=120)
         link.cut(there=False)
+        run.send(NUMBERS[10:])
         await until(has_lost_a_response, "a stored record without a response", interval_s=0.05)
         kill()
         if connections == "closed":
             link.heal()
-        outcome = await run.outcome()
+        status = await run.finish()
 
-    assert (outcome, await stored_records(survivor)) == ((0, NUMBERS, NUMBERS), len(NUMBERS))
+    assert (status, run.numbers, await stored_records(survivor)) == (0, NUMBERS, len(NUMBERS))
 
 
 async def test_example_skips_brokers_that_are_dead_or_hang_when_it_starts(example, broker, request):
-    topic = f"numbers-{example[0].name}"
+    topic = f"numbers-{example.language}"
     await create_topic(broker.grpc_port, topic, replication_factor=1)
     dead = hold_free_port()
     request.addfinalizer(dead.release)
 
     async with LinkProxy(broker.grpc_port) as hanging:
         hanging.cut()
-        async with running(example, [dead.port, hanging.port, broker.grpc_port], topic) as run:
-            assert await run.outcome() == (0, NUMBERS, NUMBERS)
+        ports = [dead.port, hanging.port, broker.grpc_port]
+        async with running(example, ports, "publish", topic) as run:
+            run.send(NUMBERS)
+            assert (await run.finish(), run.numbers) == (0, NUMBERS)
 
 
-async def test_example_exits_without_a_retry_after_a_permanent_error(example, broker, capfd):
-    async with running(example, [broker.grpc_port], "not a topic") as run:
-        assert await run.outcome() == (1, [], [])
+@pytest.mark.parametrize("command", ["publish", "group", "queue"])
+async def test_example_exits_at_once_after_a_permanent_error(example, broker, command, capfd):
+    async with running(example, [broker.grpc_port], command, "not a topic") as run:
+        run.send([1])
+        assert (await run.finish(), run.numbers) == (1, [])
 
     errors = capfd.readouterr().err
     assert "not a topic" in errors

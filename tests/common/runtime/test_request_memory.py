@@ -1,5 +1,7 @@
 """Requests of all connections together take the memory that they may, and none waits for ever."""
 
+import pytest
+
 from ottla.common.runtime.request_memory import Claim, RequestMemory
 
 
@@ -113,3 +115,17 @@ def test_small_buffers_are_counted_and_never_wait() -> None:
     claim.add(500)
 
     assert connections.memory.used_bytes == 500
+
+
+@pytest.mark.parametrize(
+    ("is_awaited", "bytes_per_s", "gives_way"),
+    [(True, 0, True), (True, 10_000, True), (True, 2**20, False), (False, 0, False)],
+)
+def test_slow_upload_gives_way_only_while_another_waits(is_awaited, bytes_per_s, gives_way):
+    connections = Connections(100)
+    slow, other = connections.claim("slow"), connections.claim("other")
+    slow.ask(1_000_000)
+    if is_awaited:
+        other.ask(50)
+
+    assert [slow.must_give_way(1_000, bytes_per_s) for _ in range(4)][-1] is gives_way

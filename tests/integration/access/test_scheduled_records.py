@@ -1,8 +1,10 @@
 """Scheduling by both protocols, on a broker with ACLs: it works, and only for permitted targets."""
 
 import asyncio
+from base64 import b64encode
 from datetime import UTC, datetime, timedelta
 
+import grpc
 import pytest
 
 from ottla.client import Consumer, NewTopic, Producer, blocking
@@ -24,6 +26,8 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.topic_names import SCHEDULED_RECORDS
+from ottla.v1.pubsub_pb2 import PublishRequest
+from ottla.v1.pubsub_pb2_grpc import PubSubStub
 from tests.integration.access.secured_broker import (
     PASSWORD,
     TOPIC,
@@ -225,3 +229,22 @@ async def test_at_the_limit_only_replacing_and_cancelling_are_accepted(broker):
     assert (await by_kafka(broker, (TOPIC, ids[0], b"new"))).error_code == 0
     assert (await by_kafka(broker, *((TOPIC, key, None) for key in ids))).error_code == 0
     assert (await by_kafka(broker, (TOPIC, b"more", b"v"), (TOPIC, b"more", None))).error_code == 0
+
+
+@pytest.mark.parametrize(
+    ("allowed", "status"),
+    [
+        ([TOPIC, SCHEDULED_RECORDS], "OK"),
+        ([TOPIC], "PERMISSION_DENIED"),
+        ([SCHEDULED_RECORDS], "PERMISSION_DENIED"),
+    ],
+)
+async def test_publish_schedules_only_with_both_rights(broker, allowed, status):
+    await broker.set_rules(*(rule("write topic", each) for each in allowed))
+    request = PublishRequest(topic=TOPIC, schedule={"cancel": True, "id": "of-publish"})
+    login = [("authorization", "Basic " + b64encode(f"{USER}:{PASSWORD}".encode()).decode())]
+
+    async with grpc.aio.insecure_channel(str(broker.broker.grpc_address)) as channel:
+        call = PubSubStub(channel).Publish(request, metadata=login)
+
+        assert (await call.code()).name == status

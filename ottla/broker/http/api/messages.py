@@ -274,11 +274,12 @@ class PollResponse(Struct):
 
 
 class AcknowledgeRequest(Struct, forbid_unknown_fields=True):
-    """Acknowledgement ids by outcome. Only a queue can retry and reject."""
+    """Acknowledgement ids by outcome. Only a queue can retry, reject and give back."""
 
     ack: AckIds = ()
     retry: AckIds = ()
     reject: AckIds = ()
+    give_back: AckIds = ()
     retry_after_ms: Annotated[Int64 | None, described("Replaces the group's back-off.")] = None
     reason: Annotated[str, described("The cause that a dead letter states.")] = ""
 

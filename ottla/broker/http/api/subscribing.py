@@ -98,6 +98,7 @@ class Subscribing:
                 accept=asked.ack,
                 retry=asked.retry,
                 reject=asked.reject,
+                give_back=asked.give_back,
                 retry_after_ms=asked.retry_after_ms,
                 reason=asked.reason,
             )

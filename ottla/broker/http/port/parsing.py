@@ -9,7 +9,12 @@ import contextlib
 import re
 from typing import Final
 
-from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
+from httptools import (
+    HttpParserError,
+    HttpParserInvalidMethodError,
+    HttpParserUpgrade,
+    HttpRequestParser,
+)
 from msgspec import Struct
 
 from ottla.broker.http.port.errors import HttpRequestError
@@ -24,6 +29,9 @@ CHUNKED_STEP_BYTES: Final = 16 * KIB
 """How much of a chunked body is parsed at a time; a chunk may have a single byte."""
 
 _LENGTH_DIGITS_MAX: Final = 20
+_EMPTY_LINES_MAX: Final = 8
+_HOST: Final = re.compile(rb"[-\w.~%!$&'()*+,;=:\[\]]*")
+_LATER_VERSION: Final = re.compile(rb"\A(\S+ \S+ HTTP/1\.)[2-9](?=\r\n)")
 _BLANK_LINE: Final = re.compile(rb"\n\r?\n")
 _ABSOLUTE_TARGET: Final = re.compile(rb"https?://([^/?#@]+)(?:/|(?=\?)|\Z)(.*)", re.IGNORECASE)
 
@@ -67,6 +75,7 @@ class RequestParser:
         self.unparsed: Final = bytearray()
         self.has_more_body = False
         self._searched_bytes = 0
+        self._empty_lines = 0
         self._remaining_bytes = 0
         self._chunks: _ChunkParser | None = None
 
@@ -78,15 +87,21 @@ class RequestParser:
         """Return the head of the next request; ``None`` while it is incomplete."""
         assert not self.has_more_body, "the previous body was not read"
         unparsed = self.unparsed
-        if unparsed and not unparsed[:1].isalpha():  # such as TLS, which has no blank line
+        self._skip_empty_lines()
+        if (
+            unparsed and unparsed != b"\r" and not unparsed[:1].isalpha()
+        ):  # such as TLS, which has no blank line
             raise MalformedRequestError("it does not begin with a method")
         end = _BLANK_LINE.search(unparsed, self._searched_bytes, HTTP_REQUEST_BYTES_MAX)
         if end is None:
+            if unparsed.find(b"\n", 0, HTTP_REQUEST_BYTES_MAX) < 0:
+                _check_size(len(unparsed), "its method and target", 414)
             _check_size(len(unparsed), "its target and headers")
             self._searched_bytes = max(0, len(unparsed) - len(b"\n\r"))
             return None
         head = _HeadParser().parse(self._take(end.end()))
-        self._searched_bytes, self._remaining_bytes = 0, head.body_bytes or 0
+        self._searched_bytes = self._empty_lines = 0
+        self._remaining_bytes = head.body_bytes or 0
         self._chunks = _ChunkParser() if head.body_bytes is None else None
         self.has_more_body = head.body_bytes != 0
         return head
@@ -103,6 +118,12 @@ class RequestParser:
             data = chunks.parse(self._take(self._chunked_step_bytes()))
         self.has_more_body = not chunks.is_complete
         return data
+
+    def _skip_empty_lines(self) -> None:
+        """Some clients send one after a body (RFC 9112, section 2.2)."""
+        while self._empty_lines < _EMPTY_LINES_MAX and self.unparsed.startswith((b"\r\n", b"\n")):
+            self._take(self.unparsed.index(b"\n") + 1)
+            self._empty_lines += 1
 
     def _chunked_step_bytes(self) -> int:
         """A step stops wherever the body might end: at a blank line, or at the rest of one."""
@@ -136,12 +157,13 @@ class _HeadParser:
         # a bare line feed in a head (section 2.2).
         parser.set_dangerous_leniencies(lenient_chunked_length=True)
         data = data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")
+        data = _LATER_VERSION.sub(rb"\g<1>1", data)  # RFC 9110, section 2.5
         try:
             with contextlib.suppress(HttpParserUpgrade):  # the offer is ignored
                 parser.feed_data(data)
         except HttpParserError as error:
             self._body_bytes(dict(self._headers))  # an unknown coding has its own status
-            raise MalformedRequestError(str(error)) from None
+            raise _syntax_error(data, error) from None
         method, version = parser.get_method(), parser.get_http_version()
         # httptools also accepts extra spaces, other protocols, and a line without a version.
         if not data.startswith(b"%s %s HTTP/1." % (method, self._target)):
@@ -149,6 +171,8 @@ class _HeadParser:
         named, is_old = dict(self._headers), version == "1.0"
         if b"host" not in named and not is_old:
             raise MalformedRequestError("it has no Host header")
+        if not _HOST.fullmatch(named.get(b"host", b"")):
+            raise MalformedRequestError("its Host header is not a host with an optional port")
         if len(named) < len(self._headers):
             self._join_repeated(named)
         body_bytes = self._body_bytes(named)
@@ -173,7 +197,9 @@ class _HeadParser:
         if not length.isdigit() or len(length) > _LENGTH_DIGITS_MAX:
             raise MalformedRequestError("its Content-Length is not valid")
         if coding is not None and coding.lower() != b"chunked":
-            raise MalformedRequestError("only Transfer-Encoding: chunked is supported", 501)
+            has_end = coding.lower().rpartition(b",")[2].strip() == b"chunked"  # section 6.3
+            reason = "only Transfer-Encoding: chunked is supported"
+            raise MalformedRequestError(reason, 501 if has_end else 400)
         return int(length) if coding is None else None
 
     def _in_origin_form(self) -> tuple[bytes, list[tuple[bytes, bytes]]]:
@@ -202,6 +228,8 @@ class _ChunkParser:
     def __init__(self) -> None:
         self._found = _Chunks()
         self._parser = HttpRequestParser(self._found)
+        # There may be spaces before an extension (RFC 9112, section 7.1.1).
+        self._parser.set_dangerous_leniencies(lenient_spaces_after_chunk_size=True)
         self._parser.feed_data(b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n")
         self._framing_bytes = 0
 
@@ -221,10 +249,22 @@ class _ChunkParser:
         return data
 
 
+def _syntax_error(head: bytes, error: HttpParserError) -> MalformedRequestError:
+    first_line = head.partition(b"\r\n")[0]
+    if not first_line.isascii() or b" " in first_line.partition(b" ")[2].rpartition(b" ")[0]:
+        return MalformedRequestError(
+            "its target has a space or a character outside ASCII; encode it, as in caf%C3%A9"
+        )
+    is_unknown = isinstance(error, HttpParserInvalidMethodError) and b" HTTP/1." in first_line
+    return MalformedRequestError(str(error), 501 if is_unknown else 400)
+
+
 def _lists(value: bytes | None, token: bytes) -> bool:
     return value is not None and token in map(bytes.strip, value.lower().split(b","))
 
 
-def _check_size(size_bytes: int, what: str) -> None:
+def _check_size(size_bytes: int, what: str, http_status: int = 431) -> None:
     if size_bytes > HTTP_REQUEST_BYTES_MAX:
-        raise MalformedRequestError(f"{what} have more than {HTTP_REQUEST_BYTES_MAX} bytes", 431)
+        raise MalformedRequestError(
+            f"{what} have more than {HTTP_REQUEST_BYTES_MAX} bytes", http_status
+        )

@@ -1,18 +1,19 @@
 """One request to an API: its headers and body, and the means to respond.
 
 A body counts towards the broker's memory for requests as it arrives, and until its request has been
-served. While that memory is used up, the connection is not read. A body in gzip is decompressed as
-it arrives, and all limits apply to the result.
+served. While that memory is used up, the connection is not read. A body in gzip is decompressed
+once it has arrived, so that a stalled one holds little, and all limits apply to the result.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing, suppress
 from http import HTTPStatus
 from typing import Final
 
 from ottla.broker.http.port.client import Client
 from ottla.broker.http.port.connection import HTTP_REQUEST_TIMEOUT_S, Connection
-from ottla.broker.http.port.content_coding import Inflater, is_gzip
+from ottla.broker.http.port.content_coding import inflate_body, is_gzip
 from ottla.broker.http.port.errors import JSON, Headers, HttpRequestError
 from ottla.broker.http.port.parsing import Head
 from ottla.common.runtime.request_memory import RequestMemory
@@ -27,6 +28,7 @@ BODY_BYTES_PER_S_MIN: Final = 64 * KIB
 SMALL_BODY_BYTES: Final = 16 * KIB
 """A body up to this size never waits for memory, so acknowledgements always get through."""
 
+_STALL_CHECK_S: Final = 0.5
 _BODY_COPIES: Final = 3
 """As received, as records, and in batches."""
 
@@ -55,8 +57,6 @@ class Request:
         """Whether a part of the stream is incomplete, so that no other may follow it."""
         self._connection = connection
         self._body_bytes = head.body_bytes
-        self._patience_s = HTTP_REQUEST_TIMEOUT_S
-        """How much longer the body may stall."""
         self._granted = asyncio.Event()
         self._claim = memory.claim(self._granted.set)
 
@@ -82,29 +82,14 @@ class Request:
     async def read_body(self, bytes_max: int, check: BodyCheck | None = None) -> bytes:
         """Return the whole body. Raises :exc:`OttlaError` if it is too large, late or malformed."""
         encoding = self.headers.get("content-encoding")
-        inflater = Inflater() if encoding and is_gzip(encoding) else None
         _check_size(self._body_bytes or 0, bytes_max)
-        announced_bytes = 0 if inflater else self._body_bytes or 0
-        body, has_more, received_bytes = bytearray(), True, 0
-        if check is not None:
-            check(body, announced_bytes)
-        while has_more:
-            data, has_more = await self._receive(received_bytes)
-            received_bytes += len(data)
-            _check_size(received_bytes, bytes_max)
-            for part in inflater.inflate(data, is_last=not has_more) if inflater else (data,):
-                _check_size(len(body) + len(part), bytes_max)
-                if len(body) + len(part) <= SMALL_BODY_BYTES:
-                    self._claim.add(_BODY_COPIES * len(part))
-                elif part:
-                    await self._reserve(_BODY_COPIES * len(part))
-                body += part
-                if check is not None:
-                    check(body, max(announced_bytes, len(body)))
-                if inflater:
-                    await give_way(Work.WRITE)
+        if encoding and is_gzip(encoding):
+            compressed = await self._collect(self._arriving(), 0, bytes_max, None)
+            body = await self._collect(_inflated(compressed), 0, bytes_max, check)
+        else:
+            body = await self._collect(self._arriving(), self._body_bytes or 0, bytes_max, check)
         self._claim.received()
-        return bytes(body)
+        return body
 
     async def read_json(self, bytes_max: int) -> bytes:
         """Like :meth:`read_body`, for a body that must be labelled as JSON."""
@@ -145,18 +130,45 @@ class Request:
         self.has_responded = True
         self._connection.start_response(status, (*headers, *self.response_headers))
 
-    async def _receive(self, received_bytes: int) -> tuple[bytes, bool]:
-        loop = asyncio.get_running_loop()
-        started_s = loop.time()
-        try:
-            data, has_more = await self._connection.read_body(started_s + self._patience_s)
-        except TimeoutError:
-            raise HttpRequestError(
-                408, f"the request body stalled after {received_bytes} bytes; send it again"
-            ) from None
-        gained_s = len(data) / BODY_BYTES_PER_S_MIN - (loop.time() - started_s)
-        self._patience_s = min(self._patience_s + gained_s, HTTP_REQUEST_TIMEOUT_S)
-        return data, has_more
+    async def _collect(
+        self,
+        parts: AsyncGenerator[bytes],
+        announced_bytes: int,
+        bytes_max: int,
+        check: BodyCheck | None,
+    ) -> bytes:
+        body = bytearray()
+        if check is not None:
+            check(body, announced_bytes)
+        async with aclosing(parts):
+            async for part in parts:
+                _check_size(len(body) + len(part), bytes_max)
+                if len(body) + len(part) <= SMALL_BODY_BYTES:
+                    self._claim.add(_BODY_COPIES * len(part))
+                elif part:
+                    await self._reserve(_BODY_COPIES * len(part))
+                body += part
+                if check is not None:
+                    check(body, max(announced_bytes, len(body)))
+        return bytes(body)
+
+    async def _arriving(self) -> AsyncGenerator[bytes]:
+        loop, has_more, received_bytes = asyncio.get_running_loop(), True, 0
+        patience_s = HTTP_REQUEST_TIMEOUT_S
+        while has_more:
+            data, started_s = b"", loop.time()
+            with suppress(TimeoutError):
+                deadline_s = started_s + min(patience_s, _STALL_CHECK_S)
+                data, has_more = await self._connection.read_body(deadline_s)
+            elapsed_s, received_bytes = loop.time() - started_s, received_bytes + len(data)
+            patience_s += len(data) / BODY_BYTES_PER_S_MIN - elapsed_s
+            patience_s = min(patience_s, HTTP_REQUEST_TIMEOUT_S)
+            gives_way = self._claim.must_give_way(1000 * elapsed_s, len(data))
+            if has_more and (patience_s <= 0 or gives_way):
+                raise HttpRequestError(
+                    408, f"the request body stalled after {received_bytes} bytes; send it again"
+                )
+            yield data
 
     async def _reserve(self, size_bytes: int) -> None:
         self._granted.clear()
@@ -167,6 +179,12 @@ class Request:
                 f"no memory for the request became free within {MEMORY_WAIT_MAX_MS} ms, because "
                 "other requests hold it; retry, or raise the broker's memory limit"
             )
+
+
+async def _inflated(compressed: bytes) -> AsyncGenerator[bytes]:
+    for part in inflate_body(compressed):
+        yield part
+        await give_way(Work.WRITE)
 
 
 def _check_size(size_bytes: int, bytes_max: int) -> None:

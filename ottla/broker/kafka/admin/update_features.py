@@ -7,7 +7,7 @@ response has the first error, if any, and up to version 1 also a result per feat
 from typing import Final
 
 from ottla.broker.kafka.handling import Api, RequestContext
-from ottla.broker.kafka.metadata.api_versions import GROUP_FEATURE, GROUP_FEATURE_LEVEL
+from ottla.broker.kafka.metadata.api_versions import FIXED_FEATURES
 from ottla.cluster.api.services import Services
 from ottla.common.wire.api_keys import ApiKey
 from ottla.common.wire.messages.update_features import (
@@ -91,13 +91,12 @@ class UpdateFeaturesHandler:
                 f"feature {update.feature[:100]!r}: unsupported upgrade type "
                 f"{update.upgrade_type}; use 1 (upgrade)"
             )
-        if update.feature == GROUP_FEATURE:
-            # This feature has one fixed level, independent of the cluster's metadata level.
-            if update.max_version_level == GROUP_FEATURE_LEVEL:
+        if (level := FIXED_FEATURES.get(update.feature)) is not None:
+            if update.max_version_level == level:
                 return None
             return InvalidUpdateVersionError(
-                f"feature {GROUP_FEATURE} is at level {GROUP_FEATURE_LEVEL} in every cluster, and "
-                f"cannot be set to {update.max_version_level}"
+                f"feature {update.feature} is at level {level} in every cluster, and cannot be set "
+                f"to {update.max_version_level}"
             )
         try:
             await self._administration.submit(

@@ -40,10 +40,8 @@ _SOFTWARE = re.compile(
     rf"[A-Za-z0-9](?:[A-Za-z0-9.-]{{0,{KAFKA_SOFTWARE_NAME_CHARACTERS_MAX}}}[A-Za-z0-9])?\Z"
 )
 
-GROUP_FEATURE: Final = "group.version"
-GROUP_FEATURE_LEVEL: Final = 1
-TRANSACTION_FEATURE: Final = "transaction.version"
-TRANSACTION_FEATURE_LEVEL: Final = 2
+FIXED_FEATURES: Final = {"group.version": 1, "share.version": 2, "transaction.version": 2}
+"""Kafka's features that have the same level in every cluster, whatever its metadata level."""
 
 
 class Feature(NamedTuple):

@@ -400,6 +400,8 @@ class KafkaConnection(asyncio.BufferedProtocol):
         expected_ms = self._reader.expected_bytes * 1000 // KAFKA_FRAME_BYTES_PER_S_MIN
         if self._partial_ms > KAFKA_FRAME_TIME_MIN_MS + expected_ms:
             self._close(f"no complete request arrived within {self._partial_ms} ms")
+        elif self._reader.expected_bytes and self._reader.must_give_way(elapsed_ms):
+            self._close("the client sent its request too slowly while others waited for memory")
 
     def _check_response_timeout(self, elapsed_ms: int) -> None:
         before = self._unsent_bytes

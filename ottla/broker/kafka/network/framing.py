@@ -86,6 +86,7 @@ class FrameReader:
         "_checked_size",
         "_claim",
         "_filled",
+        "_filled_before",
         "_sasl",
         "_shared",
         "_size",
@@ -118,7 +119,7 @@ class FrameReader:
         """The size of the request in ``_buffer``."""
         self._api = (0, 0)
         self._buffer: bytearray | None = None
-        self._filled = 0
+        self._filled = self._filled_before = 0
         self._trusted = _CAPACITY_MIN
         self.frames: list[Frame] = []
         """The complete requests, which the caller removes."""
@@ -132,6 +133,11 @@ class FrameReader:
     def expected_bytes(self) -> int:
         """The size of the partial request; 0 if there is none, or its size is unknown."""
         return self._size if self._buffer is not None else 0
+
+    def must_give_way(self, elapsed_ms: int) -> bool:
+        """Return whether the partial request arrives too slowly for the memory that it holds."""
+        received_bytes, self._filled_before = self._filled - self._filled_before, self._filled
+        return self._claim.must_give_way(elapsed_ms, received_bytes)
 
     def next_buffer(self) -> memoryview:
         """Return where to receive the next bytes."""
@@ -225,7 +231,7 @@ class FrameReader:
         """Give a request a buffer of its own."""
         self._size, self._api = size, api
         self._buffer = bytearray(begun)
-        self._filled = len(begun)
+        self._filled, self._filled_before = len(begun), 0
         self._claim.add(self._filled)
         return self._extend()
 

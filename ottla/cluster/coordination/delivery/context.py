@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Executor
 
 from msgspec import Struct, field
@@ -46,6 +46,8 @@ class DeliveryContext(Struct, frozen=True, kw_only=True):
     copy_refusal: Callable[[Mapping[str, str], str, str], OttlaError | None] | None = None
     """Returns why a group may not write dead letters for a topic; the field is ``None`` without
     ACLs. See :func:`ottla.cluster.serving.access.dead_letters.copy_refusal`."""
+    create_dead_letter_topic: Callable[[str], Awaitable[None]] | None = None
+    """Creates a topic that is missing, if the broker's settings say so."""
     dead_letter_retries: dict[asyncio.Event, None] = field(default_factory=dict)
     """One for each partition that is writing dead letters; set to end its pause after a failure."""
     unfinished_bytes_max: int = sys.maxsize

@@ -139,6 +139,12 @@ class DeadLetterWriter:
         if not self._group.settings.dead_letter_topic:  # An operator has removed the setting.
             self._finish(machine, [(each.first_offset, each.end_offset) for each in ranges])
             return None
+        name, create = (
+            self._group.settings.dead_letter_topic,
+            self._context.create_dead_letter_topic,
+        )
+        if create is not None and name not in self._context.metadata.image.topics:
+            await create(name)
         target = self._target()
         # Otherwise the next leader could deliver a record that already has a dead letter.
         await self._state.wait_stored()

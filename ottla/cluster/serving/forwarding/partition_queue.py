@@ -142,6 +142,8 @@ class PartitionQueue:
             if run_bytes > RUN_BYTES_MAX and (shared or self._run):
                 break
             if chunk.batch:
+                if chunk.piece and self._run:
+                    break  # It is withdrawn if the piece before it is rejected.
                 producer_id = read_header(chunk.batch, 0).producer_id
                 by_producer[producer_id] = by_producer.get(producer_id, 0) + 1
                 if producer_id >= 0 and by_producer[producer_id] > BATCHES_REMEMBERED_PER_PRODUCER:

@@ -27,6 +27,8 @@ class Chunk(Struct):
     """An upper bound of their size in a batch."""
     batch_bytes_max: int = 0
     """The size to which a batch that they share may grow."""
+    piece: int = 0
+    """How many chunks of its request precede it in its partition."""
     erasure_count: int = 0
     """How many erasures were applied to a dead letter or a due record."""
     appended: PartitionAppended | None = None

@@ -45,7 +45,7 @@ _OVERESTIMATE_BYTES: Final = 16
 
 
 class Plan:
-    """The chunks of one request. A numbered request has one for each partition."""
+    """The chunks of one request."""
 
     def __init__(
         self,
@@ -55,6 +55,8 @@ class Plan:
         clock: BrokerClock,
     ) -> None:
         self.topic: Final = topic
+        self.target: TopicImage | None = None
+        """The topic for which the records are scheduled, if they are."""
         self.settings: Final = settings
         self.wall_ms: Final[int] = clock.wall_ms()
         self._clock = clock
@@ -136,16 +138,12 @@ class Plan:
         fields = encode_fields(record.key, record.value, headers)
         encoded, size_bytes = (fields, timestamp_ms), PREFIX_BYTES_MAX + len(fields)
         if size_bytes > self._topic_bytes_max:
-            self.check_size(_filled([encoded]).size_bytes)
+            self._check_size(_filled([encoded]).size_bytes)
         chunk = self._open.get(partition)
-        if chunk is None or not (
-            self._is_numbered
-            or (
-                chunk.size_bytes + size_bytes <= self._batch_bytes_max
-                and len(chunk.records) < BATCH_RECORDS_MAX
-            )
-        ):
-            chunk = self._open[partition] = Chunk(partition, batch_bytes_max=self._batch_bytes_max)
+        if chunk is None or not self._fits(chunk, size_bytes):
+            piece = 0 if chunk is None else chunk.piece + 1
+            chunk = Chunk(partition, batch_bytes_max=self._batch_bytes_max, piece=piece)
+            self._open[partition] = chunk
             self.chunks.append(chunk)
         chunk.records.append(encoded)
         chunk.indexes.append(index)
@@ -155,8 +153,16 @@ class Plan:
         self._unchecked.append(encoded)
         return 1 + len(headers) + size_bytes // KIB
 
+    def _fits(self, chunk: Chunk, record_bytes: int) -> bool:
+        size_bytes: int = chunk.size_bytes + record_bytes
+        if self._is_numbered:  # Its batches are not shared, so they may be as large as any.
+            return size_bytes <= self._topic_bytes_max
+        return size_bytes <= self._batch_bytes_max and len(chunk.records) < BATCH_RECORDS_MAX
+
     def published(self) -> Published:
         """Return the request's result, once all its chunks are committed."""
+        if self.target is not None:
+            return Published([], len(self.target.partitions))
         positions: list[tuple[int, int]] = [(-1, NO_OFFSET)] * self.record_count
         is_repeat = False
         for chunk in self.chunks:
@@ -190,7 +196,7 @@ class Plan:
             _, _, allowed = str(error).partition(reason)
             raise type(error)(f"record {index}: {reason}{allowed}") from None
 
-    def check_size(self, batch_bytes: int) -> None:
+    def _check_size(self, batch_bytes: int) -> None:
         """Reject a batch that is too large, unless the leader will compress it first."""
         if self.settings.codec is None and batch_bytes > self._topic_bytes_max:
             check_batch_size(batch_bytes, self.settings.rules)

@@ -1,13 +1,15 @@
 """Publish: authorizes a request, plans its chunks, and passes them to the forwarder.
 
 An unnumbered request shares batches with others
-(:mod:`ottla.cluster.serving.forwarding.partition_queue`). A numbered one gets its own batch in each
-partition, which depends only on the request. So a repeat at any broker builds the same batches, and
-each leader recognises those that it already has (:mod:`ottla.cluster.serving.forwarding.repeats`).
-:mod:`ottla.cluster.serving.publish.growth` keeps that true after partitions were added.
+(:mod:`ottla.cluster.serving.forwarding.partition_queue`). A numbered one gets its own batches in
+each partition, which depend only on the request. So a repeat at any broker builds the same batches,
+and each leader recognises those that it already has
+(:mod:`ottla.cluster.serving.forwarding.repeats`). :mod:`ottla.cluster.serving.publish.growth` keeps
+that true after partitions were added.
 """
 
 import asyncio
+import secrets
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -26,10 +28,12 @@ from ottla.cluster.serving.forwarding.pending import Chunk, PendingChunks
 from ottla.cluster.serving.publish.growth import FirstAttempts
 from ottla.cluster.serving.publish.memory import PublishMemory
 from ottla.cluster.serving.publish.plan import INLINE_KEY_BYTES_MAX, Plan, check_fields
+from ottla.cluster.serving.publish.scheduling import scheduling_request
 from ottla.cluster.serving.publish.stream import BrokerPublishStream, Prepared
 from ottla.cluster.serving.publish.targets import Targets
 from ottla.cluster.serving.services.produce import PRODUCE_TIMEOUT_DEFAULT_MS
 from ottla.cluster.serving.services.throttled_records import caller_names, wait_to_write
+from ottla.common.record.builder import BatchBuilder
 from ottla.common.record.compression import Codec
 from ottla.common.record.key_hash import Placement, placement_for
 from ottla.common.runtime.busy_time import measured
@@ -39,8 +43,9 @@ from ottla.common.schemas.codec.framing import Part, key_form
 from ottla.common.schemas.required_ids import UnknownSchemaIdError
 from ottla.model import dead_letters
 from ottla.model.contract import Contract, NewKey
-from ottla.model.errors import InvalidRequestError, MessageTooLargeError, RequestTimedOutError
-from ottla.model.publishers import publisher_id
+from ottla.model.errors import InvalidRequestError, RequestTimedOutError
+from ottla.model.image import TopicImage
+from ottla.model.publishers import id_of_piece, publisher_id
 from ottla.model.replacing import replace
 
 FIRST_SLICE_UNITS: Final = 16
@@ -82,9 +87,11 @@ class BrokerPublishService:
         catch_up: MetadataCatchUp | None = None,
         count_publisher: Callable[[int], None] = lambda _: None,
         following: Following | None = None,
+        random_bytes: Callable[[], bytes] = secrets.token_bytes,
     ) -> None:
         """Without ``following``, only a stored hash applies."""
         self._following = following
+        self._random_bytes = random_bytes
         self._targets = targets
         self._count_publisher = count_publisher
         self._catch_up = catch_up
@@ -138,11 +145,32 @@ class BrokerPublishService:
         contract, given = self._targets.contract(topic.name), publication.records
         if publication.json_parts and (contract.key_schema_id or contract.value_schema_id):
             given = await self._encoded(publication, contract)
+        if publication.schedule is not None:
+            return await self._scheduled(publication, topic, given, deadline)
         plan, records = Plan(publication, topic, settings, self._clock), iter(given)
         is_open = publication.partition is None and not publication.partition_count
         if topic.growths and publication.publisher and is_open:
             return await self._as_first_attempt(publication, plan, records, deadline)
         return await self._fill(publication, plan, records, deadline)
+
+    async def _scheduled(
+        self,
+        publication: Publication,
+        target: TopicImage,
+        given: Iterable[RecordToPublish],
+        deadline: Deadline,
+    ) -> Plan:
+        topic, settings = await self._targets.find_scheduled_records()
+        await self._wait_for_memory(topic.name, deadline)
+        records = []
+        for record in islice(given, PUBLISH_RECORDS_MAX + 1):
+            self._targets.check_record(target.name, record)
+            records.append(record)
+            await give_way()
+        request = await scheduling_request(publication, records, random_bytes=self._random_bytes())
+        plan = Plan(request, topic, settings, self._clock)
+        plan.target, plan.placement = target, placement_for(topic.name, None)
+        return await self._fill(request, plan, iter(request.records), deadline)
 
     async def _as_first_attempt(
         self,
@@ -158,9 +186,8 @@ class BrokerPublishService:
         plans = [await self._fill(publication, plan, records, deadline)]
         for count, copy in zip(counts, copies, strict=True):
             earlier = replace(publication, partition_count=count)
-            with suppress(MessageTooLargeError):  # Such an attempt has appended nothing.
-                empty = Plan(earlier, plan.topic, plan.settings, self._clock)
-                plans.append(await self._fill(earlier, empty, copy, deadline))
+            empty = Plan(earlier, plan.topic, plan.settings, self._clock)
+            plans.append(await self._fill(earlier, empty, copy, deadline))
         memory_bytes = sum(_memory_bytes(chunk) for each in plans for chunk in each.chunks)
         self.memory.add(plan.topic.name, memory_bytes)
         try:
@@ -189,8 +216,8 @@ class BrokerPublishService:
                 while is_admitted and not is_complete:
                     await give_way()
                     is_complete = await add_slice(SLICE_UNITS)
-        if publication.publisher:
-            await self._build_numbered(publication, plan)
+        if publication.publisher or plan.target is not None:
+            await self._build_own_batches(publication, plan)
         return plan
 
     def _checked_letters(
@@ -276,17 +303,19 @@ class BrokerPublishService:
             await catch_up.wait(ATTEMPT_TIMEOUT_MS)
             plan.check_records(plan.settings.schema_check(plan.topic.name, catch_up.image))
 
-    async def _build_numbered(self, publication: Publication, plan: Plan) -> None:
+    async def _build_own_batches(self, publication: Publication, plan: Plan) -> None:
         """Give each chunk a batch of its own."""
         producer_id = publisher_id(CALLER.get().principal, publication.publisher)
-        self._count_publisher(producer_id)
+        if publication.publisher:
+            self._count_publisher(producer_id)
         for chunk in plan.chunks:
-            builder, records = builder_for(producer_id, publication.sequence), chunk.records
+            builder, records = BatchBuilder(), chunk.records
+            if publication.publisher:
+                builder = builder_for(id_of_piece(producer_id, chunk.piece), publication.sequence)
             for start in range(0, len(records), SLICE_UNITS):
                 if plan.record_count > FIRST_SLICE_UNITS:
                     await give_way()
                 builder.extend(records[start : start + SLICE_UNITS])
-            plan.check_size(builder.size_bytes)
             chunk.batch = builder.build()
             records.clear()
 

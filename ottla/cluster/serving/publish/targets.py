@@ -19,7 +19,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.image import ClusterImage, TopicImage
-from ottla.model.topic_names import INTERNAL_TOPICS, check_topic_name
+from ottla.model.topic_names import INTERNAL_TOPICS, SCHEDULED_RECORDS, check_topic_name
 
 METADATA_WAIT_MS: Final = 500
 """How long a request waits for a topic or partition that another broker may already know."""
@@ -55,6 +55,13 @@ class Targets:
         if _partition_count(self._metadata.image, name) < needed:
             await self._wait_for_partitions(name, needed)
         topic = self._metadata.image.topics[name]
+        return topic, self.settings(topic)
+
+    async def find_scheduled_records(self) -> tuple[TopicImage, PartitionSettings]:
+        """Return the topic of the scheduled records and its settings; it is created if needed."""
+        if not self.exists(SCHEDULED_RECORDS):
+            await self._wait_for_partitions(SCHEDULED_RECORDS, 1)
+        topic = self._metadata.image.topics[SCHEDULED_RECORDS]
         return topic, self.settings(topic)
 
     def exists(self, name: str) -> bool:

@@ -213,7 +213,7 @@ class BrokerProduceService:
         self._accepts_publishers = accepts_publishers
         self._commits = commits
         self._clock = clock
-        self._intake = intake
+        self.intake = intake
         self._transactions = TransactionalAppends(verifier)
         self._preparation = BatchPreparation(clock)
         self._rejected = RejectedBatches(memory_budget().rejected_batches)
@@ -342,11 +342,11 @@ class BrokerProduceService:
     async def _scheduled(self, part: PartitionToAppend, acks: int) -> PartitionToAppend:
         """Have scheduled records appended; return any other part unchanged."""
         is_scheduled = part.topic_partition.topic == SCHEDULED_RECORDS
-        if not is_scheduled or part.is_prepared or self._intake is None:
+        if not is_scheduled or part.is_prepared or self.intake is None:
             return part
         try:
             self._check_unknown_producers(part, self._find(part), acks)
-            accepted = await self._intake.accept(part, acks=acks)
+            accepted = await self.intake.accept(part, acks=acks)
         except OttlaError as error:
             return replace(part, refusal=error.with_traceback(None))
         return replace(part, transaction=None, is_prepared=True, verification=accepted)
@@ -491,7 +491,7 @@ class BrokerProduceService:
                     "for Publish; use an id from InitProducerId"
                 )
         topic = part.topic_partition.topic
-        if topic in INTERNAL_TOPICS and (topic != SCHEDULED_RECORDS or self._intake is None):
+        if topic in INTERNAL_TOPICS and (topic != SCHEDULED_RECORDS or self.intake is None):
             raise InvalidTopicError(f"{topic} is an internal topic; only brokers write to it")
         partition = self._partitions.led(part.topic_partition)
         if self._commits.stale_reason is not None and not partition.leader.commits_alone:

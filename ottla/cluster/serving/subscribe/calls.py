@@ -334,6 +334,7 @@ class Acknowledge(Call[Expired], frozen=True):
     reject: tuple[str, ...]
     retry_after_ms: int | None
     reason: str
+    give_back: tuple[str, ...]
 
 
 class Unsubscribe(Call[Done], frozen=True):

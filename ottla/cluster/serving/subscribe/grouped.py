@@ -29,6 +29,7 @@ from ottla.model.errors import (
     InvalidRequestError,
     OttlaError,
     RequestTimedOutError,
+    ThrottlingQuotaExceededError,
 )
 from ottla.model.image import TopicImage
 from ottla.model.share_delivery import AcknowledgeType
@@ -36,6 +37,9 @@ from ottla.model.share_delivery import AcknowledgeType
 STORE_TIMEOUT_MS: Final = 8_000
 """The timeout for storing acknowledgements that a client waits for, and for leaving the group. It
 outlasts a failover."""
+
+UNCONFIRMED_MAX: Final = 2 * ACK_IDS_MAX
+"""Acknowledgement ids whose confirmation the client has asked for, and not received yet."""
 
 
 class Identity(NamedTuple):
@@ -64,6 +68,8 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
             rebalance_timeout_ms=request.ack_timeout_ms + 2 * STORE_TIMEOUT_MS,
         )
         self.leaving: asyncio.Task[None] | None = None
+        self.is_finishing = False
+        """Whether the client has asked for an orderly end."""
         self.idle_timeout_ms = 0
         """The idle time after which a polled subscription is closed; 0 if it is not polled."""
         self.is_busy_with_records = False
@@ -77,6 +83,9 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
         self._timer = DeadlineTimer(shared.clock, weakly(self, GroupSubscription._tick))
         self._has_joined = False
         self._expired_ack_ids: list[str] = []
+        self._stored_ack_ids: list[str] = []
+        self._unconfirmed: list[Outcome] = []
+        self._confirming: asyncio.Task[None] | None = None
 
     @abstractmethod
     async def _be_member(self) -> None:
@@ -120,12 +129,46 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
     def acknowledge(self, acknowledgements: Acknowledgements) -> None:
         by_subscription = outcomes_by_subscription(acknowledgements)
         own = by_subscription.pop(self.id, [])
+        if acknowledgements.confirms:
+            self._check_unconfirmed(len(own))
+            self._unconfirmed += own
         self.apply(own, acknowledgements)
-        expired = self.expired(own)
+        self._confirm_soon()
+        expired = [] if acknowledgements.confirms else self.expired(own)
         expired += (each.ack_id for others in by_subscription.values() for each in others)
         if expired:
-            self._expired_ack_ids += expired[: ACK_IDS_MAX - len(self._expired_ack_ids)]
+            self._expired_ack_ids += expired[: max(0, ACK_IDS_MAX - len(self._expired_ack_ids))]
             self.wake()
+
+    def _check_unconfirmed(self, count: int) -> None:
+        waiting = len(self._unconfirmed) + len(self._stored_ack_ids) + len(self._expired_ack_ids)
+        if waiting + count > UNCONFIRMED_MAX:
+            raise ThrottlingQuotaExceededError(
+                f"{waiting} acknowledgements await their confirmation, and the limit is "
+                f"{UNCONFIRMED_MAX}; read the responses, and acknowledge the oldest record"
+            )
+
+    def _confirm_soon(self) -> None:
+        if self._unconfirmed and (self._confirming is None or self._confirming.done()):
+            self._confirming = self._spawn(self._confirm())
+
+    async def _confirm(self) -> None:
+        """Report the outcomes that can be stored, until none of those is left."""
+        while True:
+            end = self._storable_end()
+            if not (due := [each for each in self._unconfirmed if each.end_number <= end]):
+                return
+            await self.store()
+            reported, expired = set(due), self.expired(due)
+            self._unconfirmed = [each for each in self._unconfirmed if each not in reported]
+            self._expired_ack_ids += expired
+            self._stored_ack_ids += sorted({each.ack_id for each in due}.difference(expired))
+            self.wake()
+
+    def _storable_end(self) -> int:
+        """A consumer group stores only the offset of its first unacknowledged record."""
+        runs = self._ledger.runs
+        return runs[0].first_number if runs and not self.request.queue else self._ledger.next_number
 
     def apply(self, outcomes: Sequence[Outcome], given: Acknowledgements) -> None:
         """Apply this subscription's outcomes; raise :exc:`InvalidRequestError` and apply none."""
@@ -136,8 +179,8 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
                 )
             if outcome_type is not AcknowledgeType.ACCEPT and not self.request.queue:
                 raise InvalidRequestError(
-                    "only a queue can retry or reject records; to get unacknowledged records "
-                    "again, subscribe again"
+                    "only a queue can retry, reject or give back records; to get unacknowledged "
+                    "records again, subscribe again"
                 )
         self.check()
         now_ms, settle = self._shared.clock.now_ms(), self._ledger.settle
@@ -170,6 +213,7 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
     async def finish(self) -> None:
         try:
             self.check()
+            self.is_finishing = True
             await self.store()
         finally:
             self.close()
@@ -178,6 +222,7 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
 
     def delivery(self, parts: Sequence[DeliveredRecords] = ()) -> Delivery:
         expired, self._expired_ack_ids = self._expired_ack_ids, []
+        stored, self._stored_ack_ids = self._stored_ack_ids, []
         number = self._ledger.next_number
         self._timer.ring_by(self._ledger.deadline_ms)
         return Delivery(
@@ -186,6 +231,7 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
             subscription_id=self.id,
             first_number=number - sum(len(part.records) for part in parts),
             expired_ack_ids=expired,
+            stored_ack_ids=stored,
         )
 
     def _records_allowed(self) -> int:
@@ -193,7 +239,7 @@ class GroupSubscription[Lane: Hashable](BaseSubscription):
         return min(self._ledger.room, self._shared.ledgers.room(len(self._ledger.runs), self.wake))
 
     def _has_news(self) -> bool:
-        return bool(self._expired_ack_ids)
+        return bool(self._expired_ack_ids or self._stored_ack_ids)
 
     def _tick(self) -> None:
         if self.failure is not None:

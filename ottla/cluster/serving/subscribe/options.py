@@ -1,14 +1,14 @@
 """Checks what a client asks for, and fills in the defaults."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ottla.cluster.api.subscribe import (
-    ACK_IDS_MAX,
     Acknowledgements,
     FromOffsets,
     FromTime,
     SubscribeRequest,
+    check_ack_id_count,
 )
 from ottla.common.record.subscription_ids import parse_ack_id, parse_group_position
 from ottla.model.errors import InvalidGroupIdError, InvalidRequestError, InvalidTopicError
@@ -111,18 +111,13 @@ class Outcome(NamedTuple):
 
 def outcomes_by_subscription(acknowledgements: Acknowledgements) -> dict[str, list[Outcome]]:
     """Parse acknowledgement ids; raise :exc:`InvalidRequestError` if any is invalid."""
-    by_type: dict[AcknowledgeType, Iterable[str]] = {
+    by_type: dict[AcknowledgeType, Sequence[str]] = {
         AcknowledgeType.ACCEPT: acknowledgements.accept,
         AcknowledgeType.RELEASE: acknowledgements.retry,
         AcknowledgeType.REJECT: acknowledgements.reject,
+        AcknowledgeType.RETURN: acknowledgements.give_back,
     }
-    count = sum(
-        map(len, (acknowledgements.accept, acknowledgements.retry, acknowledgements.reject))
-    )
-    if count > ACK_IDS_MAX:
-        raise InvalidRequestError(
-            f"the request has {count} acknowledgement ids; send at most {ACK_IDS_MAX} at a time"
-        )
+    check_ack_id_count(sum(map(len, by_type.values())))
     if not 0 <= (acknowledgements.retry_after_ms or 0) <= RETRY_AFTER_MAX_MS:
         raise InvalidRequestError(
             f"retry_after_ms is {acknowledgements.retry_after_ms}; use 0 to {RETRY_AFTER_MAX_MS}"

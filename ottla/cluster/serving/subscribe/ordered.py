@@ -166,6 +166,7 @@ class OrderedSubscription(GroupSubscription[int]):
     def _lose_all(self) -> None:
         self._progress.lose_all(self._shared.clock.now_ms())
         self._reader.clear()
+        self._confirm_soon()
 
     async def _start(self) -> None:
         starting = self._progress.starting()
@@ -241,6 +242,7 @@ class OrderedSubscription(GroupSubscription[int]):
             self._released.set()
         if self._ledger.room != room:
             self._plan_commit()
+            self._confirm_soon()
             self.wake()
         self._timer.ring_by(self._progress.deadline_ms)
 

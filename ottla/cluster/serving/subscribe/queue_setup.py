@@ -11,7 +11,7 @@ from typing import Final
 
 from ottla.cluster.api.access import CALLER, Caller
 from ottla.cluster.api.metadata_cache import MetadataCache
-from ottla.cluster.api.services import Services
+from ottla.cluster.api.services import Services, TopicsService
 from ottla.cluster.api.subscribe import Start, SubscribeRequest
 from ottla.common.config.brokers.share_settings import allows_dead_letters
 from ottla.controller.requests import NewTopic
@@ -109,7 +109,10 @@ class QueueSetup:
         settings = {key: value for key, value in wanted.items() if key not in own}
         await self._alter(group, settings, validate_only=True)
         if letters not in image.topics:
-            await self._create(letters, len(topic.partitions[0].replicas))
+            replicas = len(topic.partitions[0].replicas)
+            await create_dead_letter_topic(
+                self.services.topics, letters, replication_factor=replicas
+            )
         elif not allows_dead_letters(image.topics[letters].configs):
             raise InvalidConfigError(f"topic {letters!r} exists, and does not accept dead letters")
         await self._alter(group, settings)
@@ -118,15 +121,6 @@ class QueueSetup:
             timeout_ms=SETUP_TIMEOUT_MS,
             what="the group's settings",
         )
-
-    async def _create(self, name: str, replication_factor: int) -> None:
-        (result,) = await self.services.topics.create_topics(
-            [NewTopic(name, 1, replication_factor, DEAD_LETTER_DEFAULTS)],
-            validate_only=False,
-            timeout_ms=SETUP_TIMEOUT_MS,
-        )
-        if isinstance(result, OttlaError) and not isinstance(result, TopicAlreadyExistsError):
-            raise result
 
     async def _alter(
         self, group: str, settings: dict[str, str], *, validate_only: bool = False
@@ -137,3 +131,16 @@ class QueueSetup:
         )
         if error is not None:
             raise error
+
+
+async def create_dead_letter_topic(
+    topics: TopicsService, name: str, *, replication_factor: int
+) -> None:
+    """Create a topic for dead letters, unless one of that name exists."""
+    (result,) = await topics.create_topics(
+        [NewTopic(name, 1, replication_factor, DEAD_LETTER_DEFAULTS)],
+        validate_only=False,
+        timeout_ms=SETUP_TIMEOUT_MS,
+    )
+    if isinstance(result, OttlaError) and not isinstance(result, TopicAlreadyExistsError):
+        raise result

@@ -299,7 +299,7 @@ class QueueSubscription(GroupSubscription[_Lane]):
         outcomes = []
         for run, outcome_type in runs:
             lane, outcome = _outcome(run, outcome_type)
-            if outcome_type is not AcknowledgeType.ACCEPT:
+            if outcome_type in {AcknowledgeType.RELEASE, AcknowledgeType.REJECT}:
                 is_retry = outcome_type is AcknowledgeType.RELEASE
                 after_ms = given.retry_after_ms if is_retry else None
                 outcome = replace(outcome, retry_after_ms=after_ms, reason=reason_of(given))
@@ -342,7 +342,8 @@ class QueueSubscription(GroupSubscription[_Lane]):
 
     def _left(self) -> None:
         is_ours = isinstance(self.failure, BrokerNotAvailableError | StorageError)
-        counts = not is_ours or isinstance(self.failure, SubscriptionClosedError)
+        is_abandoned = isinstance(self.failure, SubscriptionClosedError) and not self.is_finishing
+        counts = is_abandoned or not is_ours
         for link in self._links.values():
             close = calls.CloseShare(self.member.member_id, counts_as_attempt=counts)
             self._shared.tasks.run("queue session closing", _attempt(link, close))

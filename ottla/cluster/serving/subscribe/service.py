@@ -407,16 +407,19 @@ class BrokerSubscribeService:
             if await self._is_gone(holder):
                 expired += (each.ack_id for each in outcomes)
                 continue
-            accept, retry, reject = (
+            accept, retry, reject, give_back = (
                 tuple(each.ack_id for each in outcomes if each.type is kind)
                 for kind in (
                     AcknowledgeType.ACCEPT,
                     AcknowledgeType.RELEASE,
                     AcknowledgeType.REJECT,
+                    AcknowledgeType.RETURN,
                 )
             )
             after_ms, reason = acknowledgements.retry_after_ms, options.reason_of(acknowledgements)
-            call = calls.Acknowledge(*CALLER.get(), accept, retry, reject, after_ms, reason)
+            call = calls.Acknowledge(
+                *CALLER.get(), accept, retry, reject, after_ms, reason, give_back
+            )
             expired += (await timed(self._shared.peers.link_to(holder), call)).ack_ids
         return expired
 
@@ -425,6 +428,7 @@ class BrokerSubscribeService:
             accept=call.accept,
             retry=call.retry,
             reject=call.reject,
+            give_back=call.give_back,
             retry_after_ms=call.retry_after_ms,
             reason=call.reason,
         )

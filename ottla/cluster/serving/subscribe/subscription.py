@@ -244,7 +244,7 @@ class BaseSubscription(ABC):
         self.close()
 
     def close(self) -> None:
-        """Do what :meth:`finish` does, in the background. A second call is harmless."""
+        """End in the background. A second call is harmless."""
         self.end(
             SubscriptionClosedError("the subscription was closed or replaced; subscribe again")
         )

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from ottla.common.config.brokers.broker_setting import BrokerSetting, Section
+from ottla.common.config.brokers.inert_settings import INERT_GROUP_ROWS
 from ottla.common.config.brokers.resume_settings import RESUME_ROW
 from ottla.common.config.brokers.share_settings import (
     OF_ONE_SHARE_GROUP,
@@ -173,16 +174,16 @@ GROUP_ROWS: Final = (
 )
 
 
+_OVERRIDABLE: Final = {
+    "group.consumer.assignment.interval.ms",
+    "group.consumer.heartbeat.interval.ms",
+    "group.consumer.session.timeout.ms",
+    RESUME_ROW.key,
+}
+
 OF_ONE_GROUP: Final[Mapping[str, BrokerSetting]] = {
     row.key.removeprefix("group."): row
-    for row in GROUP_ROWS
-    if row.key
-    in {
-        "group.consumer.assignment.interval.ms",
-        "group.consumer.heartbeat.interval.ms",
-        "group.consumer.session.timeout.ms",
-        RESUME_ROW.key,
-    }
+    for row in (*(each for each in GROUP_ROWS if each.key in _OVERRIDABLE), *INERT_GROUP_ROWS)
 } | dict(OF_ONE_SHARE_GROUP)
 """The settings of one group, by key, each with the row that applies if it is not set."""
 

@@ -8,8 +8,9 @@ set. A setting that promises a behaviour accepts only the value that is true of 
 from typing import Final
 
 from ottla.common.config.brokers.broker_setting import BrokerSetting, Section
-from ottla.common.config.brokers.values import Choice, Fraction, Kind, Number, Text
+from ottla.common.config.brokers.values import Choice, Flag, Fraction, Kind, Number, Text
 from ottla.common.config.topic_settings import INT32_MAX
+from ottla.model.dead_letters import TOPIC_PREFIX
 
 
 def _inert(key: str, kind: Kind, default: str, why: str, *, dynamic: bool = False) -> BrokerSetting:
@@ -37,7 +38,30 @@ _SOME: Final = Number(minimum=1, maximum=INT32_MAX)
 _BYTES: Final = Number(minimum=-1, maximum=INT32_MAX, unit="bytes")
 _MS: Final = Number(unit="ms")
 
+_ASSIGNING: Final = "A group's partitions are assigned by its coordinator, on the event loop."
+
+INERT_GROUP_ROWS: Final = (
+    _inert(
+        "group.share.assignment.interval.ms",
+        _MS,
+        "1000",
+        "Every member of a share group gets all partitions of its topics.",
+        dynamic=True,
+    ),
+    _inert("group.consumer.assignor.offload.enable", Flag(), "true", _ASSIGNING, dynamic=True),
+    _inert("group.share.assignor.offload.enable", Flag(), "true", _ASSIGNING, dynamic=True),
+)
+"""Those that a single group may have too, without the prefix."""
+
 INERT_ROWS: Final = (
+    *INERT_GROUP_ROWS,
+    _inert(
+        "errors.deadletterqueue.topic.name.prefix",
+        Choice((TOPIC_PREFIX,)),
+        TOPIC_PREFIX,
+        "The names of dead-letter topics always begin with this.",
+        dynamic=True,
+    ),
     _inert("num.network.threads", _SOME, "3", _THREADS, dynamic=True),
     _inert("num.io.threads", _SOME, "8", _THREADS, dynamic=True),
     _inert("background.threads", _SOME, "10", _THREADS, dynamic=True),

@@ -31,6 +31,7 @@ RECORD_LOCKS_MAX: Final = 10_000
 RETRY_BACKOFF_MAX_MS: Final = 7 * 86_400_000
 """The default retention of a topic: a record that waits longer is usually deleted meanwhile."""
 
+CREATES_DEAD_LETTER_TOPICS: Final = "errors.deadletterqueue.auto.create.topics.enable"
 DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_TOPIC_PREFIX: Final = "dlq."
 
@@ -186,6 +187,15 @@ SHARE_ROWS: Final = (
         2_000,
         "Maximum number of share sessions on one broker. A member has one session with each broker "
         "that leads some of its partitions.",
+    ),
+    BrokerSetting(
+        key=CREATES_DEAD_LETTER_TOPICS,
+        section=Section.SHARE_GROUPS,
+        kind=Flag(),
+        default="false",
+        documentation="Whether a broker creates a group's dead-letter topic if it is missing. "
+        "Workers and subscribers create that of their queue in any case.",
+        dynamic=True,
     ),
 )
 

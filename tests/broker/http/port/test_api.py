@@ -8,11 +8,12 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 
 from ottla.broker.http.port.api import Api, Route
-from ottla.broker.http.port.content_coding import INFLATED_STEP_BYTES
+from ottla.broker.http.port.connection import HTTP_REQUEST_TIMEOUT_S
 from ottla.broker.http.port.cross_site import CrossSiteGuard
 from ottla.broker.http.port.server import HTTP_IDLE_CONNECTIONS_MIN, HTTP_REQUESTS_MAX, HttpServer
 from ottla.cluster.api.gate import Gate
 from ottla.common.metrics.registry import BrokerMetrics
+from ottla.common.runtime.inflating import INFLATED_STEP_BYTES
 from ottla.common.runtime.request_memory import RequestMemory
 from ottla.model import errors
 from tests.broker.http.port.clients import connected, request, until
@@ -190,11 +191,22 @@ async def test_limit_also_applies_to_compressed_bytes_without_content(port):
     assert reply.status == 413
 
 
-async def test_decompressed_bytes_count_as_memory(port):
+async def test_unfinished_gzip_body_holds_only_the_memory_of_its_compressed_bytes(port):
     async with connected(port.number) as client:
         start = gzip.compress(bytes(200_000))
         client.writer.write(head("Content-Encoding: gzip", "Content-Length: 9999") + start)
+        await until(lambda: port.memory.used_bytes == 3 * len(start))
+
+
+@pytest.mark.extended
+async def test_stalled_upload_gives_way_to_one_that_waits_for_its_memory(port):
+    async with connected(port.number) as client:
+        client.writer.write(head("Content-Length: 200001") + bytes(200_000))
         await until(lambda: port.memory.used_bytes == 600_000)
+
+        async with asyncio.timeout(HTTP_REQUEST_TIMEOUT_S - 5):
+            assert (await echo(port, bytes(100_000))).status == 200
+        assert (await client.reader.readline()).startswith(b"HTTP/1.1 408")
 
 
 async def test_request_that_offers_an_upgrade_keeps_its_body_and_its_connection(port):

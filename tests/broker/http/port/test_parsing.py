@@ -5,6 +5,7 @@ the bytes are divided.
 """
 
 import random
+import re
 
 import h11
 import pytest
@@ -17,6 +18,7 @@ from ottla.broker.http.port.parsing import (
 
 SEEDS = range(1_000)
 SMUGGLED = b"GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n"
+CHUNKED = b"PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
 BODIES = [b"", b"x", b"\r\n", b"\n\n\r\n\r\n", b"0\r\n\r\n", SMUGGLED, bytes(range(256))]
 HEADERS = [
     *(b"Accept: */*", b"accept:a, b \t", b"Empty:", b"Blank: \t", b"Name: caf\xc3\xa9"),
@@ -35,7 +37,7 @@ ODD_HEADERS = [
 ]
 ODD_LINES = [
     *(b"GET /", b"GET  / HTTP/1.1", b"GET /  HTTP/1.1", b"GET / RTSP/1.0", b"GET / HTTP/2.0"),
-    *(b"\r\nGET / HTTP/1.1", b"GET /\xc3\xa9 HTTP/1.1", b"GET /\t HTTP/1.1", b"PRI * HTTP/2.0"),
+    *(b"GET /\xc3\xa9 HTTP/1.1", b"GET /\t HTTP/1.1", b"PRI * HTTP/2.0"),
     *(b"CONNECT x:1 HTTP/1.1", b"get / HTTP/1.1", b"GET / HTTP/1.1 ", b"GET / HTTP/0.9"),
 ]
 NOISE = [b"", b" ", b"\t", b"\r", b"\n", b"\r\n", b"\0", b"\v", b"\x7f", b":", b";", b",", b"0"]
@@ -76,9 +78,14 @@ def generated_parts(seed, *, is_odd):
     return [sent[start : start + size] for start in range(0, len(sent), size)]
 
 
+def without_empty_lines(sent):
+    """Unlike h11, the port ignores those before a request."""
+    return re.sub(rb"\A(\r?\n)+", b"", sent)
+
+
 def read_by_h11(parts):
     connection, requests = h11.Connection(h11.SERVER), []
-    connection.receive_data(b"".join(parts))
+    connection.receive_data(without_empty_lines(b"".join(parts)))
     try:
         while isinstance(head := connection.next_event(), h11.Request):
             body, expects = b"", connection.they_are_waiting_for_100_continue
@@ -92,7 +99,8 @@ def read_by_h11(parts):
             connection.send(h11.EndOfMessage())
             if connection.our_state is not h11.DONE:
                 break
-            connection.start_next_cycle()
+            rest, connection = connection.trailing_data[0], h11.Connection(h11.SERVER)
+            connection.receive_data(without_empty_lines(rest))
     except h11.RemoteProtocolError:
         pass
     return requests
@@ -154,7 +162,14 @@ def test_odd_request_is_rejected_or_read_as_h11_reads_it():
         (b"\x16\x03\x01", 400),
         (b"GET / HTTP/1.1\r\n\r\n", 400),
         (b"GET / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip, chunked\r\n\r\n", 501),
-        (b"GET / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", 501),
+        (b"GET / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", 400),
+        (b"GET / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked, gzip\r\n\r\n", 400),
+        (b"GET / HTTP/1.1\r\nHost: a b\r\n\r\n", 400),
+        (b"GET / HTTP/1.1\r\nHost : x\r\n\r\n", 400),
+        (b"GET / HTTP/1.1\r\nHost: x\r\nA: b\r\n c\r\n\r\n", 400),
+        (b"BREW / HTTP/1.1\r\nHost: x\r\n\r\n", 501),
+        (b"GET /%s", 414),
+        (b"\r\n" * 9 + b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", 400),
         (b"GET / HTTP/1.1\r\nHost: x\r\nA: %s", 431),
         (b"GET / HTTP/1.1\r\nHost: x\r\nA: %s\r\n\r\n", 431),
         (b"PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1;%s", 431),
@@ -163,6 +178,40 @@ def test_odd_request_is_rejected_or_read_as_h11_reads_it():
 )
 def test_rejected_request_has_the_status_for_its_fault(sent, status):
     assert status_of(sent.replace(b"%s", b"a" * HTTP_REQUEST_BYTES_MAX)) == status
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        pytest.param(b"\r\n\nPUT /a HTTP/1.1\r\n%sb", id="2.2, empty lines before a request"),
+        pytest.param(b"PUT /a HTTP/1.1\nHost: x\nContent-Length: 1\n\nb", id="2.2, bare LF"),
+        pytest.param(b"PUT /a HTTP/1.2\r\n%sb", id="2.3, a later minor version"),
+        pytest.param(b"PUT http://x/a HTTP/1.1\r\n%sb", id="3.2.2, absolute form"),
+        pytest.param(b"PUT /a HTTP/1.1\r\nHost:\r\nContent-Length:\t1 \r\n\r\nb", id="5.1, spaces"),
+        pytest.param(
+            CHUNKED + b"1 ;a=b\r\nb\r\n0\r\n\r\n", id="7.1.1, a space before an extension"
+        ),
+        pytest.param(CHUNKED + b"001\r\nb\r\n000\r\nA: b\r\n\r\n", id="7.1.2, zeros and trailers"),
+    ],
+)
+@pytest.mark.parametrize("size", [1, 1_000])
+def test_what_rfc_9112_tells_a_server_to_tolerate_is_read(sent, size):
+    sent = 2 * sent.replace(b"%s", b"Host: x\r\nContent-Length: 1\r\n\r\n")
+
+    read = read_by_port([sent[start : start + size] for start in range(0, len(sent), size)])
+
+    assert [(method, target, body) for method, target, _, _, body in read] == [
+        (b"PUT", b"/a", b"b")
+    ] * 2
+
+
+@pytest.mark.parametrize("target", ["/?key=café", "/?key=a b"])
+def test_target_that_is_not_encoded_gets_a_hint(target):
+    parser = RequestParser()
+    parser.receive(f"GET {target} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+
+    with pytest.raises(MalformedRequestError, match="encode it"):
+        parser.next_head()
 
 
 def test_head_may_be_as_large_as_its_limit():

@@ -171,7 +171,7 @@ async def test_garbage_is_400_with_a_sentence(port: Port) -> None:
 async def test_request_over_the_limit_is_refused_without_reading_all_of_it(port: Port) -> None:
     answer = await port.send(b"GET /" + b"x" * (4 * HTTP_REQUEST_BYTES_MAX))
 
-    assert status(answer) == 431
+    assert status(answer) == 414
 
 
 async def test_body_is_refused(port: Port) -> None:

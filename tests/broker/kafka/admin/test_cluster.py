@@ -405,7 +405,7 @@ async def test_latest_level_of_a_feature_is_accepted(kafka_server, validate_only
     [
         ("metadata.version", 99),
         ("metadata.version", -1),
-        ("transaction.version", 2),
+        ("transaction.version", 3),
         ("group.version", 0),
     ],
 )
@@ -425,8 +425,9 @@ async def test_level_that_there_is_not_is_refused_and_nothing_is_set(
     assert kafka_server.plane.machine.state.feature_levels == dict([LATEST])
 
 
-async def test_groups_of_kip_848_need_no_upgrade(kafka_server: AdminServer) -> None:
-    assert (await update(kafka_server, ("group.version", 1), version=2)).error_code == 0
+@pytest.mark.parametrize("feature", [("group.version", 1), ("share.version", 2)])
+async def test_newer_groups_and_dead_letters_need_no_upgrade(kafka_server, feature) -> None:
+    assert (await update(kafka_server, feature, version=2)).error_code == 0
 
 
 async def test_no_user_has_scram_credentials(kafka_server: AdminServer) -> None:

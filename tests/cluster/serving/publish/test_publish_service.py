@@ -243,7 +243,7 @@ GOOD = RecordToPublish(b"k", b"v")
         (of(b"a", to="__consumer_offsets"), InvalidTopicError, "internal"),
         (of(b"a", to="a b"), InvalidTopicError, "a b"),
         (of(b"a", bytes(1_000), to="small"), MessageTooLargeError, "max.message.bytes"),
-        (of(*[bytes(400)] * 3, to="small", publisher="p", sequence=1), MessageTooLargeError, "max"),
+        (of(bytes(1_000), to="small", publisher="p", sequence=1), MessageTooLargeError, "max"),
         (Publication("table", [*[GOOD] * 20, RecordToPublish()]), InvalidRecordError, "record 20"),
         (Publication("indexed", [GOOD, RecordToPublish()]), InvalidRecordError, "1: .* no key"),
         (Publication("one", [RecordToPublish(timestamp_ms=2**60)]), InvalidTimestampError, "allow"),

@@ -1,5 +1,5 @@
-// Publishes 50 records, and prints them as they arrive, also while a broker fails.
-// Usage: java Main HOST:PORT[,HOST:PORT...] TOPIC
+// A pipelined publisher, a member of a group, and a worker of a queue. See ../../../../README.md.
+import static io.grpc.Status.Code.*;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
 import com.google.protobuf.ByteString;
@@ -8,61 +8,61 @@ import io.grpc.InsecureChannelCredentials;
 import io.grpc.ManagedChannel;
 import io.grpc.Status;
 import io.grpc.StatusException;
+import io.grpc.stub.BlockingClientCall;
+import java.util.ArrayDeque;
 import java.util.List;
+import java.util.Scanner;
 import java.util.Set;
 import java.util.UUID;
-import java.util.concurrent.ExecutorCompletionService;
-import java.util.concurrent.Executors;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Function;
 import ottla.v1.PubSubGrpc;
+import ottla.v1.PubSubGrpc.PubSubBlockingV2Stub;
 import ottla.v1.PublishRequest;
-import ottla.v1.PublishResponse;
 import ottla.v1.Record;
 import ottla.v1.SubscribeRequest;
+import ottla.v1.SubscribeResponse;
 
 public class Main {
-  static final int COUNT = 50;
   static final int TIMEOUT_S = 10; // A broker that is silent for this long has failed.
-  static final int GIVE_UP_S = 60;
-  static final Set<Status.Code> RETRIABLE =
-      Set.of(Status.Code.UNAVAILABLE, Status.Code.DEADLINE_EXCEEDED, Status.Code.RESOURCE_EXHAUSTED);
+  static final int GIVE_UP_S = 120;
+  static final int HEARTBEAT_MS = 3_000;
+  static final int UNANSWERED_MAX = 5; // Brokers recognise a repeat of a publisher's last five requests.
+  static final Set<Status.Code> PERMANENT = Set.of(INVALID_ARGUMENT, FAILED_PRECONDITION, NOT_FOUND,
+      OUT_OF_RANGE, UNAUTHENTICATED, PERMISSION_DENIED, UNIMPLEMENTED);
 
-  /** A connection to one broker at a time, for one thread. */
-  static class Connection implements AutoCloseable {
-    private final List<String> addresses;
-    private int index;
-    private ManagedChannel channel;
-    private Long failingSinceNs;
+  interface Method<Request, Response>
+      extends Function<PubSubBlockingV2Stub, BlockingClientCall<Request, Response>> {}
 
-    Connection(List<String> addresses) {
-      this.addresses = addresses;
-      connect();
+  interface Work<Request, Response> {
+    void run(Stream<Request, Response> stream) throws Exception;
+  }
+
+  interface Handler {
+    void handle(SubscribeResponse response, Stream<SubscribeRequest, ?> stream) throws Exception;
+  }
+
+  /** One call on its own connection, to a broker or a proxy. */
+  static class Stream<Request, Response> implements AutoCloseable {
+    boolean hasResponse;
+    private final ManagedChannel channel;
+    private final BlockingClientCall<Request, Response> call;
+
+    Stream(String address, Method<Request, Response> method) {
+      channel = Grpc.newChannelBuilder(address, InsecureChannelCredentials.create()).build();
+      call = method.apply(PubSubGrpc.newBlockingV2Stub(channel));
     }
 
-    private void connect() {
-      channel = Grpc.newChannelBuilder(addresses.get(index), InsecureChannelCredentials.create())
-          // Pings detect a broker that hangs, or whose machine is gone.
-          .keepAliveTime(TIMEOUT_S, SECONDS).keepAliveTimeout(TIMEOUT_S, SECONDS).build();
+    void send(Request request) throws StatusException, TimeoutException, InterruptedException {
+      call.write(request, TIMEOUT_S, SECONDS);
     }
 
-    PubSubGrpc.PubSubBlockingV2Stub client() {
-      return PubSubGrpc.newBlockingV2Stub(channel);
-    }
-
-    void succeeded() {
-      failingSinceNs = null;
-    }
-
-    /** Moves to the next broker, or throws the error if a retry cannot help. */
-    void failed(StatusException error) throws StatusException, InterruptedException {
-      if (failingSinceNs == null) failingSinceNs = System.nanoTime();
-      boolean isOverdue = System.nanoTime() - failingSinceNs > SECONDS.toNanos(GIVE_UP_S);
-      if (!RETRIABLE.contains(error.getStatus().getCode()) || isOverdue) throw error;
-      System.err.println(addresses.get(index) + " failed, retrying: " + error.getMessage());
-      close();
-      Thread.sleep(250);
-      index = (index + 1) % addresses.size();
-      connect();
+    Response receive() throws StatusException, TimeoutException, InterruptedException {
+      var response = call.read(TIMEOUT_S, SECONDS);
+      if (response == null) throw Status.UNAVAILABLE.withDescription("the stream has ended").asException();
+      hasResponse = true;
+      return response;
     }
 
     @Override
@@ -71,74 +71,88 @@ public class Main {
     }
   }
 
-  /** Repeats the request unchanged. Its publisher and sequence ensure that it is appended once. */
-  static PublishResponse send(Connection connection, PublishRequest request)
-      throws StatusException, InterruptedException {
-    while (true) {
-      try {
-        var response = connection.client().withDeadlineAfter(TIMEOUT_S, SECONDS).publish(request);
-        connection.succeeded();
-        return response;
-      } catch (StatusException error) {
-        connection.failed(error);
+  /** Runs the work at one address after another, until it succeeds or a retry cannot help. */
+  static <Request, Response> void retry(
+      List<String> addresses, Method<Request, Response> method, Work<Request, Response> work) throws Exception {
+    long failingSinceNs = System.nanoTime();
+    for (int number = 0; ; number++) {
+      var address = addresses.get(number % addresses.size());
+      var stream = new Stream<>(address, method);
+      try (stream) {
+        work.run(stream);
+        return;
+      } catch (StatusException | TimeoutException error) {
+        if (stream.hasResponse) failingSinceNs = System.nanoTime();
+        boolean isOverdue = System.nanoTime() - failingSinceNs > SECONDS.toNanos(GIVE_UP_S);
+        if (PERMANENT.contains(Status.fromThrowable(error).getCode()) || isOverdue) throw error;
+        System.err.println(address + " failed, retrying: " + error);
       }
+      Thread.sleep(250);
     }
   }
 
-  static void publish(List<String> addresses, String topic) throws StatusException, InterruptedException {
-    try (var connection = new Connection(addresses)) {
-      String publisher = UUID.randomUUID().toString(); // A new name for each run.
-      int partitionCount = 0; // Sends a repeat to the same partition, even if the topic has grown.
-      for (int sequence = 1; sequence <= COUNT; sequence++) {
-        var record = Record.newBuilder().setValue(ByteString.copyFromUtf8("" + sequence));
-        var request = PublishRequest.newBuilder().setTopic(topic).addRecords(record)
-            .setPublisher(publisher).setSequence(sequence).setPartitionCount(partitionCount).build();
-        partitionCount = send(connection, request).getPartitionCount();
-        System.out.println("published " + sequence);
-      }
-    }
-  }
-
-  /** After a failure, resumes at the position of the last response. */
-  static void subscribe(List<String> addresses, String topic) throws StatusException, InterruptedException {
-    try (var connection = new Connection(addresses)) {
-      String position = "";
-      int received = 0;
-      while (received < COUNT) {
-        try {
-          var stream = connection.client().subscribe();
-          stream.write(SubscribeRequest.newBuilder().setTopic(topic).setPosition(position).build(), TIMEOUT_S, SECONDS);
-          // The first response has no records: it confirms the subscription.
-          position = stream.read(TIMEOUT_S, SECONDS).getPosition();
-          connection.succeeded();
-          while (received < COUNT) {
-            var response = stream.read();
-            for (var record : response.getRecordsList()) {
-              System.out.println("received " + record.getValue().toStringUtf8());
-              received++;
-            }
-            position = response.getPosition();
-          }
-        } catch (TimeoutException error) {
-          connection.failed(Status.DEADLINE_EXCEEDED.withCause(error).asException());
-        } catch (StatusException error) {
-          connection.failed(error);
+  /** Sends each line of the standard input, without waiting for the previous one. */
+  static void publish(List<String> addresses, String topic) throws Exception {
+    var lines = new Scanner(System.in);
+    var publisher = UUID.randomUUID().toString(); // A new name for each run.
+    var sequence = new AtomicLong();
+    var unanswered = new ArrayDeque<PublishRequest>();
+    retry(addresses, PubSubBlockingV2Stub::publishStream, stream -> {
+      for (var request : unanswered) stream.send(request); // Their numbers ensure that they are appended once.
+      while (true) {
+        while (unanswered.size() < UNANSWERED_MAX && lines.hasNextLine()) {
+          var record = Record.newBuilder().setValue(ByteString.copyFromUtf8(lines.nextLine()));
+          unanswered.add(PublishRequest.newBuilder().setTopic(topic).addRecords(record)
+              .setPublisher(publisher).setSequence(sequence.incrementAndGet()).build());
+          stream.send(unanswered.getLast());
         }
+        if (unanswered.isEmpty()) return;
+        stream.receive();
+        IO.println("published " + unanswered.remove().getRecords(0).getValue().toStringUtf8());
       }
+    });
+  }
+
+  /** Passes each response to the handler, with the stream for its acknowledgements. */
+  static void subscribe(List<String> addresses, SubscribeRequest.Builder first, Handler handler) throws Exception {
+    retry(addresses, PubSubBlockingV2Stub::subscribe, stream -> {
+      stream.send(first.setHeartbeatMs(HEARTBEAT_MS).build());
+      while (true) {
+        var response = stream.receive();
+        first.setPosition(response.getPosition()); // The next attempt then replaces this subscription.
+        if (response.getRecordsCount() > 0) handler.handle(response, stream);
+      }
+    });
+  }
+
+  static void readInGroup(SubscribeResponse response, Stream<SubscribeRequest, ?> stream) throws Exception {
+    for (var record : response.getRecordsList()) IO.println("received " + record.getValue().toStringUtf8());
+    stream.send(SubscribeRequest.newBuilder().addAck(response.getAckId()).build());
+  }
+
+  static void work(SubscribeResponse response, Stream<SubscribeRequest, ?> stream) throws Exception {
+    for (var job : response.getRecordsList()) {
+      var outcome = SubscribeRequest.newBuilder();
+      try {
+        IO.println("finished " + job.getValue().toStringUtf8());
+        outcome.addAck(job.getAckId());
+      } catch (RuntimeException error) {
+        outcome.addRetry(job.getAckId()).setReason(error.toString());
+      }
+      stream.send(outcome.build());
     }
   }
 
   public static void main(String[] args) throws Exception {
+    var usage = "usage: java Main HOST:PORT[,HOST:PORT...] publish|group|queue TOPIC";
+    if (args.length != 3) throw new IllegalArgumentException(usage);
     var addresses = List.of(args[0].split(","));
-    var threads = Executors.newFixedThreadPool(2);
-    var tasks = new ExecutorCompletionService<Void>(threads);
-    tasks.submit(() -> { publish(addresses, args[1]); return null; });
-    tasks.submit(() -> { subscribe(addresses, args[1]); return null; });
-    try {
-      tasks.take().get(); // Throws as soon as either has failed.
-      tasks.take().get();
-    } finally {
-      threads.shutdownNow();
+    var first = SubscribeRequest.newBuilder().setTopic(args[2]);
+    switch (args[1]) {
+      case "publish" -> publish(addresses, args[2]);
+      case "group" -> subscribe(addresses, first.setGroup(args[2] + "-readers"), Main::readInGroup);
+      case "queue" -> subscribe(addresses, first.setQueue(true), Main::work);
+      default -> throw new IllegalArgumentException(usage);
     }
   }
 }
