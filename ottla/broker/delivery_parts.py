@@ -74,4 +74,4 @@ async def _create_dead_letter_topic(parts: BrokerParts, name: str) -> None:
     control = parts.control
     settings = control.metadata.image.settings_of_broker(control.broker_id, control.settings.values)
     if settings.get(CREATES_DEAD_LETTER_TOPICS) == "true":
-        await create_dead_letter_topic(parts.coordinators.topics, name, replication_factor=-1)
+        await create_dead_letter_topic(parts.coordinators.topics, name, replication_factor=None)

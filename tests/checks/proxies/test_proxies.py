@@ -122,6 +122,6 @@ async def until_in_sync(cluster):
 
         async def is_in_sync():
             topics = await admin.describe_topics(list(LANGUAGES))
-            return all(len(it.isr) == 3 for topic in topics for it in topic.partitions)
+            return all(len(it.in_sync_replicas) == 3 for topic in topics for it in topic.partitions)
 
         await until(is_in_sync, "all replicas", timeout_s=60, interval_s=0.2)

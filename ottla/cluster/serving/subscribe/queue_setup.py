@@ -134,7 +134,7 @@ class QueueSetup:
 
 
 async def create_dead_letter_topic(
-    topics: TopicsService, name: str, *, replication_factor: int
+    topics: TopicsService, name: str, *, replication_factor: int | None
 ) -> None:
     """Create a topic for dead letters, unless one of that name exists."""
     (result,) = await topics.create_topics(
