@@ -42,6 +42,16 @@ class OffsetAndMetadata(NamedTuple):
     """Any text that the application stores with the offset."""
 
 
+class OffsetState(NamedTuple):
+    """What the coordinator knows of a group in one partition."""
+
+    committed: int | None = None
+    loss: Loss = Loss()
+    pending_producer_id: int | None = None
+    """Of an open transaction that has an offset for the partition."""
+    pending_since_ms: int = 0
+
+
 class Committer(NamedTuple):
     """Who commits: a member with its epoch, or none in particular."""
 
@@ -127,18 +137,18 @@ async def committed_offsets(
     return committed
 
 
-async def offsets_and_losses(
-    coordinator: GroupCoordinator,
-) -> dict[TopicPartition, tuple[int, Loss]]:
-    """Return all committed offsets, with what the coordinator remembers of missed records."""
-    request = groups_pb2.FetchOffsetsRequest(group_id=coordinator.group_id)
+async def offset_states(coordinator: GroupCoordinator) -> dict[TopicPartition, OffsetState]:
+    """Return all that the coordinator knows of a group's committed and pending offsets."""
+    request = groups_pb2.FetchOffsetsRequest(group_id=coordinator.group_id, include_pending=True)
     return {
-        partition: (
-            each.offset,
+        partition: OffsetState(
+            None if each.offset == NO_OFFSET else each.offset,
             Loss(each.missed_records, range(each.offset, each.offset + each.accounted_offsets)),
+            each.pending.producer_id if each.HasField("pending") else None,
+            each.pending.commit_timestamp_ms,
         )
         for partition, each in (await _answers(coordinator, request)).items()
-        if each.offset != NO_OFFSET
+        if each.offset != NO_OFFSET or each.HasField("pending")
     }
 
 

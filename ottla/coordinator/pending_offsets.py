@@ -23,6 +23,7 @@ from msgspec import Struct, field
 
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.records import StoredOffset, offset_record, offset_tombstone
+from ottla.coordinator.requests import PendingOffset
 from ottla.model.ids import ProducerId, TopicId, TopicPartition
 from ottla.model.multimap import MultiMap
 from ottla.model.replacing import replace
@@ -75,6 +76,14 @@ class PendingOffsets:
     def has(self, group_id: str, topic_partition: TopicPartition) -> bool:
         """Return whether a transaction may change what a group has committed for a partition."""
         return (group_id, topic_partition) in self._writers
+
+    def oldest(self, group_id: str, topic_partition: TopicPartition) -> PendingOffset | None:
+        """Return the first of the offsets that are pending for a partition."""
+        place = group_id, topic_partition
+        for producer_id in self._writers.get(place, ()):
+            stored = self._transactions[producer_id].offsets[place]
+            return PendingOffset(producer_id, stored.commit_timestamp_ms)
+        return None
 
     def of_group(self, group_id: str) -> list[TopicPartition]:
         """Return the partitions for which a group has any."""

@@ -301,6 +301,13 @@ class CommitOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw
         )
 
 
+class PendingOffset(NamedTuple):
+    """An offset that an open transaction has committed."""
+
+    producer_id: int
+    commit_timestamp_ms: int
+
+
 class CommittedOffset(Struct, frozen=True, kw_only=True):
     """What was committed for a partition; ``NO_OFFSET`` if nothing was."""
 
@@ -323,6 +330,8 @@ class CommittedOffset(Struct, frozen=True, kw_only=True):
     moved_at: int | None = None
     """The mirror's last offset when the group itself committed in a copy, as in ``StoredOffset``.
     It is set in a list of all offsets."""
+    pending: PendingOffset | None = None
+    """The oldest one, with ``include_pending``."""
 
 
 class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_only=True):
@@ -342,6 +351,8 @@ class FetchOffsets(GroupRequest["Sequence[CommittedOffset]"], frozen=True, kw_on
     """The client detects a truncation itself, for offsets that have a leader epoch (KIP-320)."""
     resumes: bool = False
     """A consumer is about to read there, so ask the leaders whether the offsets still exist."""
+    include_pending: bool = False
+    """Set ``pending``. A list of all offsets then has the partitions with only a pending one."""
 
 
 class DeleteOffsets(GroupRequest["Sequence[OttlaError | None]"], frozen=True, kw_only=True):

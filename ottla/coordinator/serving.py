@@ -309,7 +309,11 @@ class GroupServing:
             request.group_id, request.partitions, self.image, require_stable=request.require_stable
         )
         present = self._groups.get(request.group_id)
-        effects.answer(token, self._new_partitions.complete(present, found, self.image))
+        offsets = self._new_partitions.complete(present, found, self.image)
+        if request.include_pending:
+            is_complete = request.partitions is None
+            offsets = self._offsets.with_pending(request.group_id, offsets, is_complete=is_complete)
+        effects.answer(token, offsets)
 
     def _delete_offsets(self, token: Token, request: DeleteOffsets, effects: Effects) -> None:
         group = self._known_committing(request)

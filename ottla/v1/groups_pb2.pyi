@@ -157,7 +157,7 @@ class CommitOffsetsResponse(_message.Message):
     def __init__(self, partitions: _Optional[_Iterable[_Union[CommitOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...
 
 class FetchOffsetsRequest(_message.Message):
-    __slots__ = ("group_id", "partitions", "require_stable", "verifies_epochs", "resumes")
+    __slots__ = ("group_id", "partitions", "require_stable", "verifies_epochs", "resumes", "include_pending")
     class Partition(_message.Message):
         __slots__ = ("topic", "partition")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -170,17 +170,19 @@ class FetchOffsetsRequest(_message.Message):
     REQUIRE_STABLE_FIELD_NUMBER: _ClassVar[int]
     VERIFIES_EPOCHS_FIELD_NUMBER: _ClassVar[int]
     RESUMES_FIELD_NUMBER: _ClassVar[int]
+    INCLUDE_PENDING_FIELD_NUMBER: _ClassVar[int]
     group_id: str
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsRequest.Partition]
     require_stable: bool
     verifies_epochs: bool
     resumes: bool
-    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ..., verifies_epochs: _Optional[bool] = ..., resumes: _Optional[bool] = ...) -> None: ...
+    include_pending: bool
+    def __init__(self, group_id: _Optional[str] = ..., partitions: _Optional[_Iterable[_Union[FetchOffsetsRequest.Partition, _Mapping]]] = ..., require_stable: _Optional[bool] = ..., verifies_epochs: _Optional[bool] = ..., resumes: _Optional[bool] = ..., include_pending: _Optional[bool] = ...) -> None: ...
 
 class FetchOffsetsResponse(_message.Message):
     __slots__ = ("partitions",)
     class Partition(_message.Message):
-        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms", "out_of_range", "missed_records", "accounted_offsets", "moved_at")
+        __slots__ = ("topic", "partition", "offset", "leader_epoch", "metadata", "error", "commit_timestamp_ms", "out_of_range", "missed_records", "accounted_offsets", "moved_at", "pending")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -192,6 +194,7 @@ class FetchOffsetsResponse(_message.Message):
         MISSED_RECORDS_FIELD_NUMBER: _ClassVar[int]
         ACCOUNTED_OFFSETS_FIELD_NUMBER: _ClassVar[int]
         MOVED_AT_FIELD_NUMBER: _ClassVar[int]
+        PENDING_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         offset: int
@@ -203,7 +206,15 @@ class FetchOffsetsResponse(_message.Message):
         missed_records: int
         accounted_offsets: int
         moved_at: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ..., out_of_range: _Optional[bool] = ..., missed_records: _Optional[int] = ..., accounted_offsets: _Optional[int] = ..., moved_at: _Optional[int] = ...) -> None: ...
+        pending: FetchOffsetsResponse.PendingOffset
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., metadata: _Optional[str] = ..., error: _Optional[_Union[_types_pb2.Error, _Mapping]] = ..., commit_timestamp_ms: _Optional[int] = ..., out_of_range: _Optional[bool] = ..., missed_records: _Optional[int] = ..., accounted_offsets: _Optional[int] = ..., moved_at: _Optional[int] = ..., pending: _Optional[_Union[FetchOffsetsResponse.PendingOffset, _Mapping]] = ...) -> None: ...
+    class PendingOffset(_message.Message):
+        __slots__ = ("producer_id", "commit_timestamp_ms")
+        PRODUCER_ID_FIELD_NUMBER: _ClassVar[int]
+        COMMIT_TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+        producer_id: int
+        commit_timestamp_ms: int
+        def __init__(self, producer_id: _Optional[int] = ..., commit_timestamp_ms: _Optional[int] = ...) -> None: ...
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     partitions: _containers.RepeatedCompositeFieldContainer[FetchOffsetsResponse.Partition]
     def __init__(self, partitions: _Optional[_Iterable[_Union[FetchOffsetsResponse.Partition, _Mapping]]] = ...) -> None: ...

@@ -138,6 +138,7 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     require_stable=request.require_stable,
                     verifies_epochs=request.verifies_epochs,
                     resumes=request.resumes,
+                    include_pending=request.include_pending,
                 )
             )
             response = groups_pb2.FetchOffsetsResponse()
@@ -153,6 +154,9 @@ class GroupsServicer(groups_pb2_grpc.GroupsServicer):
                     accounted_offsets=one.loss.first_unaccounted(one.offset) - one.offset,
                     moved_at=one.moved_at,
                 )
+                if one.pending is not None:
+                    answer.pending.producer_id = one.pending.producer_id
+                    answer.pending.commit_timestamp_ms = one.pending.commit_timestamp_ms
                 if one.leader_epoch != NO_LEADER_EPOCH:
                     answer.leader_epoch = one.leader_epoch
                 if one.error is not None:

@@ -158,6 +158,22 @@ def reset_offsets(
 
 @group.command
 @click.argument("name")
+@click.argument("place", metavar="TOPIC:PARTITION:OFFSET")
+@yes_option
+@connection_options
+def skip(name: str, place: str, *, yes: bool, connection: Connection) -> None:
+    """Pass over one record on which an application keeps failing.
+
+    Take the record's place from the application's error, and stop the group's members first. The
+    group still processes the records before it.
+    """
+    from ottla.cli.group.skip import skip_record  # noqa: PLC0415 -- brings gRPC along
+
+    skip_record(connection, name, place, yes=yes)
+
+
+@group.command
+@click.argument("name")
 @click.option("--from-beginning", is_flag=True, help="Write all results again.")
 @click.option(
     "--from-timestamp",

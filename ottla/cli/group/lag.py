@@ -102,7 +102,7 @@ def _name_of(member: GroupMemberDescription) -> str:
 
 
 async def _explain(admin: Admin, groups: Sequence[lags.GroupLag]) -> None:
-    blocking = await find_blocking(admin, [each for lag in groups for each in lag.blocked])
+    blocking = await find_blocking(admin, [each for lag in groups for each in lag.awaited])
     for lag in groups:
         name = lag.group.group_id
         if missing := lag.unavailable:
@@ -111,8 +111,8 @@ async def _explain(admin: Admin, groups: Sequence[lags.GroupLag]) -> None:
         if lag.group.has_hidden_topics:
             say(f"the lag of group {name} leaves out topics that you may not describe")
         if lag.blocked:
-            what = blocking_text(open_in(blocking, lag.blocked))
-            say(f"read_committed consumers of group {name} wait in {named(lag.blocked)} for {what}")
+            what = blocking_text(open_in(blocking, lag.awaited))
+            say(f"consumers of group {name} wait in {named(lag.blocked)} for {what}")
         if lag.missed:
             say(f"group {name} has missed {missed_text(lag.missed)}")
         if not lag.is_exact:

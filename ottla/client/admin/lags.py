@@ -16,7 +16,8 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
 from ottla.client.admin.logs import Logs
 from ottla.client.admin.session import session_of
-from ottla.client.group_offsets import offsets_and_losses
+from ottla.client.admin.transactions import Awaited
+from ottla.client.group_offsets import OffsetState, offset_states
 from ottla.common.runtime.bounded_map import for_each
 from ottla.model.ages import age_seconds
 from ottla.model.errors import GroupIdNotFoundError, OttlaError, RequestTimedOutError
@@ -30,6 +31,9 @@ GROUPS_AT_ONCE: Final = 16
 
 COORDINATOR_TIMEOUT_S: Final = 5.0
 """A coordinator that takes longer is unavailable."""
+
+PENDING_MS: Final = 2_000
+"""A running application that uses transactions has pending offsets for moments all the time."""
 
 
 class PartitionLag(NamedTuple):
@@ -50,8 +54,15 @@ class PartitionLag(NamedTuple):
     error: OttlaError | None = None
     """Why the partition is unavailable; ``None`` also if it was deleted."""
     loss: Loss = Loss()
-    is_blocked: bool = False
+    is_at_transaction: bool = False
     """The next record begins an open transaction, for which ``read_committed`` consumers wait."""
+    pending_producer_id: int | None = None
+    """Of an open transaction with an offset for this partition, for which consumers wait."""
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the group waits for a transaction here."""
+        return self.is_at_transaction or self.pending_producer_id is not None
 
     @property
     def missed(self) -> int:
@@ -89,8 +100,15 @@ class GroupLag(NamedTuple):
 
     @property
     def blocked(self) -> list[TopicPartition]:
-        """The partitions in which the group has reached an open transaction."""
+        """The partitions in which the group waits for an open transaction."""
         return [each.topic_partition for each in self.partitions if each.is_blocked]
+
+    @property
+    def awaited(self) -> list[Awaited]:
+        """What identifies the transactions for which the group waits."""
+        reached = [each.topic_partition for each in self.partitions if each.is_at_transaction]
+        pending = (each.pending_producer_id for each in self.partitions)
+        return [*reached, *(each for each in pending if each is not None)]
 
     @property
     def is_exact(self) -> bool:
@@ -124,7 +142,8 @@ class GroupLag(NamedTuple):
 
 class _Progress(NamedTuple):
     group: GroupDescription
-    committed: Mapping[TopicPartition, tuple[int, Loss]]
+    committed: Mapping[TopicPartition, OffsetState]
+    awaited_producers: Mapping[TopicPartition, int]
 
     @property
     def topics(self) -> set[str]:
@@ -161,7 +180,7 @@ async def lags_of_groups(
             async with asyncio.timeout(timeout_s):
                 group, offsets = (
                     await admin.describe_group(name),
-                    await offsets_and_losses(coordinator),
+                    await offset_states(coordinator),
                 )
         except TimeoutError:
             return RequestTimedOutError(f"the coordinator of group {name} does not respond")
@@ -172,7 +191,7 @@ async def lags_of_groups(
                 f"group {name} is a {group.type} group, which has no committed offsets; see "
                 "its backlog with 'ottla queue list'"
             )
-        return _Progress(group, offsets)
+        return _Progress(group, offsets, await _awaited_producers(admin, group, offsets))
 
     found = await for_each(names, progress_of, at_once=GROUPS_AT_ONCE)
     topics = {each for one in found if isinstance(one, _Progress) for each in one.topics}
@@ -187,16 +206,39 @@ async def lags_of_groups(
     return dict(zip(names, await for_each(found, measured, at_once=GROUPS_AT_ONCE), strict=True))
 
 
+async def _awaited_producers(
+    admin: Admin, group: GroupDescription, offsets: Mapping[TopicPartition, OffsetState]
+) -> dict[TopicPartition, int]:
+    pending = {
+        each: state.pending_producer_id
+        for each, state in offsets.items()
+        if state.pending_producer_id is not None
+    }
+    if not (pending and group.members):
+        return pending
+    before_ms = await session_of(admin).metadata.brokers_time_ms() - PENDING_MS
+    return {
+        each: its for each, its in pending.items() if offsets[each].pending_since_ms < before_ms
+    }
+
+
 async def _measure(
     progress: _Progress, logs: Logs, bounds: Mapping[TopicPartition, range]
 ) -> GroupLag:
-    group, committed = progress
+    group, committed, awaited_producers = progress
     members = {each: member for member in group.members for each in member.assignment}
     partitions = {*committed, *members}.union(*map(logs.partitions, progress.topics))
     rows = [
-        PartitionLag(each, offset, members.get(each), bounds.get(each), loss=loss)
+        PartitionLag(
+            each,
+            state.committed,
+            members.get(each),
+            bounds.get(each),
+            loss=state.loss,
+            pending_producer_id=awaited_producers.get(each),
+        )
         for each in sorted(partitions)
-        for offset, loss in [committed.get(each, (None, Loss()))]
+        for state in [committed.get(each, OffsetState())]
     ]
     counts = await logs.count(
         {
@@ -216,7 +258,7 @@ async def _measure(
                 is_exact=count.is_exact,
                 oldest_ms=count.first_timestamp_ms,
                 oldest_offset=count.first_offset,
-                is_blocked=row.next_offset
+                is_at_transaction=row.next_offset
                 <= stable.get(row.topic_partition, -1)
                 <= (count.first_offset or 0),
             )

@@ -28,12 +28,9 @@ from ottla.model.wording import named
 class Target(NamedTuple):
     """Where a group is to resume."""
 
-    kind: Literal["start", "end", "offset", "time", "shift", "skip"]
+    kind: Literal["start", "end", "offset", "time", "shift"]
     value: int = 0
-    """The offset, the time in milliseconds since 1970, or the number of offsets to shift by.
-
-    ``skip`` takes none: it passes the next record, and the offsets without records before it.
-    """
+    """The offset, the time in milliseconds since 1970, or the number of offsets to shift by."""
 
 
 class OffsetChange(NamedTuple):
@@ -178,15 +175,6 @@ async def _wanted(
             return dict.fromkeys(bounds, target.value)
         case "time":
             return await logs.offsets_at(bounds, target.value)
-        case "skip":
-            ahead = {
-                each: range(_within(committed.get(each, 0), offsets), offsets.stop)
-                for each, offsets in bounds.items()
-            }
-            return {
-                each: ahead[each].stop if count.first_offset is None else count.first_offset + 1
-                for each, count in (await logs.count(ahead)).items()
-            }
         case "shift":
             if target.value <= 0 and (missing := sorted(bounds.keys() - committed.keys())):
                 raise InvalidRequestError(

@@ -157,13 +157,17 @@ async def abort_described(admin: TransactionAdmin, transaction: TransactionDescr
     )
 
 
+type Awaited = TopicPartition | int
+"""A partition in which a transaction is open, or the id of a transaction's producer."""
+
+
 async def find_blocking(
-    admin: TransactionAdmin, partitions: Collection[TopicPartition]
+    admin: TransactionAdmin, awaited: Collection[Awaited]
 ) -> list[TransactionDescription]:
-    """Return the open transactions in some partitions, as far as they can be seen in time."""
+    """Return the awaited transactions, as far as they can be seen in time."""
     with suppress(OttlaError, TimeoutError):
         async with asyncio.timeout(TRANSACTION_TIMEOUT_S):
-            return open_in(await _open_transactions(admin), partitions) if partitions else []
+            return open_in(await _open_transactions(admin), awaited) if awaited else []
     return []
 
 
@@ -177,11 +181,11 @@ async def _open_transactions(admin: TransactionAdmin) -> list[TransactionDescrip
 
 
 def open_in(
-    transactions: Iterable[TransactionDescription], partitions: Iterable[TopicPartition]
+    transactions: Iterable[TransactionDescription], awaited: Iterable[Awaited]
 ) -> list[TransactionDescription]:
-    """Return those of the transactions that are open in one of the partitions, oldest first."""
-    wanted = set(partitions)
-    found = [each for each in transactions if not wanted.isdisjoint(each.partitions)]
+    """Return those of the transactions that are awaited, oldest first."""
+    wanted = set(awaited)
+    found = [it for it in transactions if not wanted.isdisjoint([it.producer_id, *it.partitions])]
     return sorted(found, key=lambda each: each.started_at_ms or 0)
 
 

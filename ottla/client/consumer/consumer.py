@@ -651,7 +651,7 @@ class Consumer(Generic[Key, Value]):
                 continue  # the group has given it to another member meanwhile
             begin = committed.get(partition)
             found[partition] = None if begin is None else begin.offset
-            fetcher.seek(reader, found[partition], None if begin is None else begin.leader_epoch)
+            fetcher.seek_to_commit(reader, begin)
             self.delivered_records.sought((partition,))
         return found
 

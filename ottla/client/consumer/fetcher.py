@@ -44,6 +44,7 @@ from ottla.client.consumer.record import ConsumerRecord
 from ottla.client.consumer.rejections import Rejections
 from ottla.client.consumer.stream import FetchStream
 from ottla.client.errors import ACCESS_REFUSALS, LogTruncatedError
+from ottla.client.group_offsets import OffsetAndMetadata
 from ottla.client.metadata import MetadataCache, patience_ms
 from ottla.client.offset_lookup import OffsetLookup
 from ottla.client.rpc import error_from_message
@@ -61,6 +62,7 @@ from ottla.model.errors import (
     UnknownTopicOrPartitionError,
 )
 from ottla.model.ids import TopicPartition
+from ottla.model.skipped_records import skipped_in
 from ottla.v1 import log_pb2
 
 _log = logging.getLogger(__name__)
@@ -205,6 +207,14 @@ class Fetcher:
             self.positions.find(reader, begin=begin)
         else:
             self.route(reader)
+
+    def seek_to_commit(self, reader: PartitionReader, committed: OffsetAndMetadata | None) -> None:
+        """Read on at a group's committed offset, or by the policy if it has none."""
+        if committed is None:
+            self.seek(reader, None)
+        else:
+            reader.skipped = skipped_in(committed.metadata)
+            self.seek(reader, committed.offset, committed.leader_epoch)
 
     def pause(self, reader: PartitionReader) -> None:
         """Hand out nothing of a partition, and fetch no more of it."""

@@ -482,7 +482,7 @@ class GroupSession:
             readers.append(reader)
             begin = committed.get(partition)
             if begin is not None:
-                self._fetcher.seek(reader, begin.offset, begin.leader_epoch)
+                self._fetcher.seek_to_commit(reader, begin)
                 self._commits.begin(partition, begin.offset)
         self._speak.set()
         await self._listening.assigned(taken)

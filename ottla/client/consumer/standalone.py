@@ -61,10 +61,7 @@ class StandaloneOffsets:
                 await asyncio.sleep(self._settings.retry_backoff_max_ms / 1000)
                 continue
             for reader in filter(self._needs_position, readers):
-                if (begin := found.get(reader.topic_partition)) is None:
-                    self._fetcher.seek(reader, None)
-                else:
-                    self._fetcher.seek(reader, begin.offset, begin.leader_epoch)
+                self._fetcher.seek_to_commit(reader, found.get(reader.topic_partition))
                 self._fetcher.release(reader)
         self._fetcher.refusals.clear(self)
 

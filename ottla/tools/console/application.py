@@ -43,7 +43,7 @@ from ottla.tools.console.clients import (
 from ottla.tools.console.cluster_pages import CLUSTER_PAGES, View, asking
 from ottla.tools.console.download import download_records
 from ottla.tools.console.forms import UnconfirmedError, fingerprint
-from ottla.tools.console.group_resets import reset_group
+from ottla.tools.console.group_resets import reset_group, skip_record
 from ottla.tools.console.group_rows import STATUSES
 from ottla.tools.console.groups import group_page, groups_page, topic_groups_page
 from ottla.tools.console.guard import FORM_TYPE, HEADERS, Transport, is_form, why_refused
@@ -93,8 +93,8 @@ PAGES: Final[Sequence[View]] = (
     View("/topics/{topic}/records/{partition}/{offset}/again", ask_to_send_again),
     View("/topics/{topic}/records/{partition}/{offset}/again", send_again, changes=True),
     View("/groups", groups_page),
-    View("/reset-group", reset_group),
-    View("/reset-group", reset_group, changes=True),
+    *asking("/reset-group", reset_group),
+    *asking("/skip-record", skip_record),
     View("/groups/{group:path}", group_page),
     View("/queues", queues_page),
     View("/queues/{queue:path}", queue_page),

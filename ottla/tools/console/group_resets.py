@@ -1,4 +1,4 @@
-"""Resets a group's offsets: a preview first, then a commit of exactly the previewed offsets."""
+"""Resets a group's offsets, or skips a record: a preview first, then exactly what it showed."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -6,19 +6,20 @@ from typing import Final
 from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.resets import ResetPlan, Target, partitions_of, plan_reset
+from ottla.client.admin.resets import Target, partitions_of, plan_reset
 from ottla.client.admin.session import session_of
+from ottla.client.admin.skipping import plan_skip, skip
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.wording import named
 from ottla.tools.console.forms import Question
-from ottla.tools.console.next_records import next_records
+from ottla.tools.console.next_records import NextRecord
 from ottla.tools.console.page import Page, address, number_in, time_in
 
 ROWS: Final = 500
 """The preview shows this many; all changes are committed."""
 
-_WITHOUT_VALUE: Final = {"start": "the earliest offset", "end": "the latest offset", "skip": "skip"}
+_WITHOUT_VALUE: Final = {"start": "the earliest offset", "end": "the latest offset"}
 
 
 async def reset_group(page: Page) -> Response:
@@ -30,11 +31,9 @@ async def reset_group(page: Page) -> Response:
     plan = await plan_reset(admin, group, target, await _selected(admin, group, form))
     if not plan.changes:
         raise InvalidRequestError(f"group {group} has no committed offsets; specify a topic")
-    skipped = _skipped(plan) if to == "skip" and plan.skipped.records else {}
-    is_one = len(skipped) == len(plan.changes) == 1
     await page.confirm(
         Question(
-            "Skip this record" if is_one else "Reset offsets",
+            "Reset offsets",
             [
                 f"The consumers of group {group} resume at the new offsets when they start.",
                 plan.effect() or "No record is skipped or read again.",
@@ -44,12 +43,7 @@ async def reset_group(page: Page) -> Response:
             fields={"offsets": offsets_text({it.topic_partition: it.new for it in plan.changes})},
             is_dangerous=True,
             template="reset.html",
-            values={
-                "changes": plan.changes[:ROWS],
-                "count": len(plan.changes),
-                "skipped": skipped,
-                "records": await next_records(page, skipped),
-            },
+            values={"changes": plan.changes[:ROWS], "count": len(plan.changes)},
         )
     )
     offsets = offsets_in(form.get("offsets", ""))
@@ -58,10 +52,32 @@ async def reset_group(page: Page) -> Response:
     await admin.alter_group_offsets(group, offsets)
     (await page.viewer()).trends.forget(group)
     done = f"The offsets of group {group} were reset in {named(list(offsets))}."
-    if is_one:
-        ((partition, offset),) = offsets.items()
-        done = f"Group {group} skipped the record at offset {offset - 1:,} of {partition}."
     return page.go_to("groups", group, done=done)
+
+
+async def skip_record(page: Page) -> Response:
+    """Show the record that the user names; skip it if the group has not moved since."""
+    form, admin = await page.form(), await page.admin()
+    group = form.get("group", "")
+    number = number_in("partition", form.get("partition", "").strip())
+    partition = TopicPartition(form.get("topic", "").strip(), number)
+    offset = number_in("offset", form.get("offset", "").strip())
+    plan = await plan_skip(admin, group, partition, offset)
+    (decoded,) = await (await page.decoding()).decode_list([plan.record])
+    await page.confirm(
+        Question(
+            "Skip this record",
+            plan.effect(),
+            facts=[plan.basis],
+            back=address("groups", group),
+            is_dangerous=True,
+            template="skip.html",
+            values={"partition": partition, "found": NextRecord(plan.record, decoded)},
+        )
+    )
+    await skip(admin, plan)
+    (await page.viewer()).trends.forget(group)
+    return page.go_to("groups", group, done=f"Group {group} skips {plan.place}.")
 
 
 def offsets_text(offsets: Mapping[TopicPartition, int | None]) -> str:
@@ -100,14 +116,6 @@ async def _selected(
     return partitions
 
 
-def _skipped(plan: ResetPlan) -> dict[TopicPartition, int]:
-    return {
-        each.topic_partition: each.new - 1
-        for each in plan.changes
-        if each.new > (each.committed or 0)
-    }
-
-
 def _target(kind: str, value: str, now_ms: int) -> Target:
     if value and kind in _WITHOUT_VALUE:
         raise InvalidRequestError(
@@ -115,7 +123,7 @@ def _target(kind: str, value: str, now_ms: int) -> Target:
             "time, an offset or the current offset plus N"
         )
     match kind:
-        case "start" | "end" | "skip":
+        case "start" | "end":
             return Target(kind)
         case "offset":
             return Target(kind, number_in("offset", value))
@@ -125,6 +133,4 @@ def _target(kind: str, value: str, now_ms: int) -> Target:
             sign = -1 if value.startswith("-") else 1
             return Target(kind, sign * number_in("shift", value.lstrip("+-")))
         case _:
-            raise InvalidRequestError(
-                f"to is {kind!r}; use start, end, time, offset, shift or skip"
-            )
+            raise InvalidRequestError(f"to is {kind!r}; use start, end, time, offset or shift")

@@ -68,6 +68,8 @@ def group_row(lag: GroupLag, seen: Observation, now_ms: int) -> GroupRow:
         status = "unavailable"
     elif group.state in REBALANCING:
         status = "rebalancing"
+    elif any(each.pending_producer_id is not None for each in lag.partitions):
+        status = "blocked"
     elif not group.members and lag.records:
         status = "no consumers"
     elif any(it.is_blocked and (it.seconds(now_ms) or 0) >= BLOCKED_S for it in lag.partitions):

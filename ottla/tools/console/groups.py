@@ -134,7 +134,7 @@ async def _group_page(page: Page, name: str) -> Response:
         group=lag.group,
         lag=lag,
         records=await next_records(page, offsets),
-        blocking=await find_blocking(admin, lag.blocked),
+        blocking=await find_blocking(admin, lag.awaited),
         row=group_row(lag, viewer.watch.observe(lag, now), now),
         partitions=[(each, _trend(growth.get(each.topic_partition))) for each in partitions],
         trend=_trend(sum(growth.values()) if growth else None),

@@ -59,7 +59,8 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             continue
         if set(blocked := facts.blocked.get(name, ())).issuperset(backlog.partitions):
             behind = f"Group {name} is {duration(backlog.age_ms)} behind, and waits"
-            yield replace(_waiting(behind, blocked, facts), check="groups", group=name)
+            blocking = open_in(facts.transactions, facts.awaited[name])
+            yield replace(_waiting(behind, blocked, blocking), check="groups", group=name)
             continue
         is_progressing = bool(backlog.watched_ms) and not backlog.unmoved
         problem = f"Group {name} is {duration(backlog.age_ms)} behind"
@@ -74,7 +75,8 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             problem=f"{problem}, but is making progress." if is_progressing else f"{problem}.",
             remedy="Add consumers if it does not catch up."
             if is_progressing
-            else "Check whether a consumer hangs or keeps failing on one record.",
+            else "Check whether a consumer hangs. If it keeps failing on one record, "
+            "'ottla group skip' gets it past that record.",
             group=name,
             command=about(name, "ottla group lag NAME"),
         )
@@ -91,9 +93,10 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _waiting(who: str, partitions: Sequence[TopicPartition], facts: Facts) -> Finding:
-    """Return the finding of a reader that has reached an open transaction."""
-    blocking = open_in(facts.transactions, partitions)
+def _waiting(
+    who: str, partitions: Sequence[TopicPartition], blocking: Sequence[TransactionDescription]
+) -> Finding:
+    """Return the finding of a reader that waits for open transactions."""
     name = blocking[0].transactional_id if blocking else ""
     return Finding(
         severity=Severity.WARNING,
@@ -150,7 +153,7 @@ def check_queues(facts: Facts) -> Iterator[Finding]:
             blocking = open_in(facts.transactions, queue.blocked_partitions)
             is_long = any(each.is_long_open(facts.now_ms) for each in blocking)
             yield replace(
-                _waiting(who, queue.blocked_partitions, facts),
+                _waiting(who, queue.blocked_partitions, blocking),
                 severity=Severity.WARNING if is_long else Severity.NOTE,
                 check="queues",
                 queue=name,
@@ -275,8 +278,8 @@ def _long_open(
     transaction: TransactionDescription, problem: str, open_ms: int, facts: Facts
 ) -> Finding:
     """Some applications commit only every few minutes, so it is a note until a group waits."""
-    name, partitions = transaction.transactional_id, set(transaction.partitions)
-    groups = [each for each, its in facts.blocked.items() if not partitions.isdisjoint(its)]
+    name = transaction.transactional_id
+    groups = [each for each, its in facts.awaited.items() if open_in([transaction], its)]
     if groups:
         count = len(groups)
         problem += (

@@ -180,6 +180,7 @@ class Collector:
             },
             missed={lag.group.group_id: lag.missed for lag, _ in groups if lag.missed},
             blocked={lag.group.group_id: lag.blocked for lag, _ in groups if lag.blocked},
+            awaited={lag.group.group_id: lag.awaited for lag, _ in groups if lag.blocked},
             unread=_unread([lag for lag, _ in groups]),
             has_all_readers=self._has_all_readers,
             transactions=tuple(transactions),

@@ -12,7 +12,7 @@ from ottla.client.admin.backup_reports import BackupReport
 from ottla.client.admin.groups import GroupDescription
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.admin.servers import Server, servers_of
-from ottla.client.admin.transactions import TransactionDescription
+from ottla.client.admin.transactions import Awaited, TransactionDescription
 from ottla.client.admin.values import ClusterDescription, TopicDescription
 from ottla.model.administration import (
     BrokerDescription,
@@ -105,7 +105,9 @@ class Facts:
     missed: Mapping[str, Mapping[TopicPartition, int]] = field(default_factory=dict)
     """For each group, upper bounds of the records that were deleted before it read them."""
     blocked: Mapping[str, Sequence[TopicPartition]] = field(default_factory=dict)
-    """For each group, the partitions in which it has reached an open transaction."""
+    """For each group, the partitions in which it waits for an open transaction."""
+    awaited: Mapping[str, Sequence[Awaited]] = field(default_factory=dict)
+    """For each of those groups, what identifies the transactions."""
     unread: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """For each topic, the lag of each group that has one."""
     has_all_readers: bool = True

@@ -70,13 +70,6 @@ async def test_size_emptying_and_resets_count_only_records(site):
     assert "skip 4 records" in await site.text("/reset-group", group=topic, to="end")
 
 
-async def test_skipping_passes_a_record_and_not_only_a_marker(site):
-    topic = await site.transactions(True, True)  # noqa: FBT003
-    await site.admin.alter_group_offsets(topic, {TopicPartition(topic, 0): 2})
-
-    assert f'value="{topic}:0:4"' in (await site.get("/reset-group", group=topic, to="skip")).text
-
-
 @pytest.mark.parametrize(
     ("with_aborted", "offsets"), [(False, [7, 6, 1, 0, 0]), (True, [7, 6, 4, 3, 1])]
 )

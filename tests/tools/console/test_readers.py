@@ -115,31 +115,7 @@ async def test_group_whose_consumer_left_without_a_commit_has_its_lag_everywhere
         consumer.rewind()
 
     assert await lags(site, topic) == {2}
-    assert "offset 0 p0-o0 Skip…" in await site.text(f"/groups/{topic}")
-
-
-async def test_skip_shows_and_passes_the_next_record_of_its_partition_only(site):
-    topic = await filled(site, 3, 3, 3)
-    await commit(site, topic, 1, partition=1)
-
-    preview = await site.get("/reset-group", group=topic, topic=topic, partition=1, to="skip")
-    done = await site.after(await site.confirm("/reset-group", preview))
-
-    assert "p1-o1" in preview.text
-    assert f"skipped the record at offset 1 of {topic}-1." in done
-    assert await committed(site, topic) == {1: 2}
-
-
-async def test_skip_asks_again_if_the_group_has_moved(site):
-    topic = await filled(site, 9)
-    await commit(site, topic, 0)
-    preview = await site.get("/reset-group", group=topic, to="skip")
-    await commit(site, topic, 5)
-
-    again = await site.confirm("/reset-group", preview)
-
-    assert ("has changed" in again.text, "p0-o5" in again.text) == (True, True)
-    assert await committed(site, topic) == {0: 5}
+    assert "offset 0 p0-o0" in await site.text(f"/groups/{topic}")
 
 
 async def test_reset_to_the_end_keeps_records_that_came_after_the_preview(site):

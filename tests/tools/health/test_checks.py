@@ -445,7 +445,7 @@ def test_transaction_that_blocks_readers_within_its_timeout(minutes, blocked, se
         partitions=(TopicPartition("web", 0),),
     )
 
-    found = examine(replace(SOUND, transactions=(open_one,), blocked=blocked))
+    found = examine(replace(SOUND, transactions=(open_one,), awaited=blocked))
 
     assert [(each.severity, each.transaction) for each in found] == [(s, "pay") for s in severities]
 

@@ -61,7 +61,8 @@ def test_lag_leaves_out_an_offline_partition_and_says_so(cluster, admin):
 
     page = browser.get("/groups/readers").text
     assert "The lag leaves out single-2." in page
-    assert page.count("Skip…") == 2
+    skip = "/skip-record?group=readers&topic=single&partition=2&offset=0"
+    assert browser.get(skip).status == 400
     assert browser.get("/reset-group?group=readers&to=end").status == 400
 
 
