@@ -165,8 +165,8 @@ def error_from_status(error: StatusError | grpc.aio.AioRpcError, address: Addres
     status = Status[error.code().name]
     if status is Status.DEADLINE_EXCEEDED:
         return NoResponseError(
-            f"{address} did not respond in time, and may still carry out the request; it hangs, or "
-            "waits for a broker that hangs"
+            f"{address} did not respond in time, and may still carry out the request; it waits for "
+            "another broker or for a controller, or it hangs"
         )
     if _METADATA_TOO_LARGE in (error.details() or ""):
         return AuthenticationError(

@@ -121,18 +121,23 @@ class Acl(NamedTuple):
     principal: str
     """``User:alice``, or ``User:*``."""
     host: str
-    """An address, or ``*``."""
+    """An address, a network in CIDR notation, or ``*``."""
     operation: Operation
     permission: Permission
 
     def __str__(self) -> str:
         verb = "may" if self.permission is Permission.ALLOW else "may not"
         host = "" if self.host == EVERY else f" from {self.host}"
-        return f"{self.principal} {verb} {word(self.operation)} {self.resources}{host}"
+        action = word(self.operation)
+        if self.operation is Operation.ALL:
+            action = "do everything with" if verb == "may" else "do anything with"
+        return f"{self.principal} {verb} {action} {self.resources}{host}"
 
     @property
     def resources(self) -> str:
         """The resources that the rule covers, in words; a prefix never looks like a name."""
+        if self.resource_type is ResourceType.CLUSTER and self.name == CLUSTER_NAME:
+            return "the cluster"
         if self.pattern_type is PatternType.PREFIXED:
             return f"every {word(self.resource_type)} with the prefix {self.name!r}"
         return f"{word(self.resource_type)} {self.name}"

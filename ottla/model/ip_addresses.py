@@ -1,6 +1,6 @@
 """Compares IP addresses by value: one address has many spellings."""
 
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 
 def parse_address(text: str) -> IPv4Address | IPv6Address | None:
@@ -11,6 +11,22 @@ def parse_address(text: str) -> IPv4Address | IPv6Address | None:
     except ValueError:
         return None
     return address.ipv4_mapped or address if isinstance(address, IPv6Address) else address
+
+
+def parse_network(text: str) -> IPv4Network | IPv6Network | None:
+    """Return a network in CIDR notation; ``None`` if it is not one."""
+    try:
+        return ip_network(text, strict=False) if text.rpartition("/")[2].isdecimal() else None
+    except ValueError:
+        return None
+
+
+def covers(host: str, client: str) -> bool:
+    """Return whether the host of a rule, which is an address or a network, has a client."""
+    if "/" not in host:
+        return canonical_host(host) == canonical_host(client)
+    network, address = parse_network(host), parse_address(client)
+    return network is not None and address is not None and address in network
 
 
 def canonical_host(text: str) -> str:

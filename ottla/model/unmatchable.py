@@ -2,7 +2,7 @@
 
 Names in rules and quotas are compared as text, and Kafka's protocol stores nearly any text. Over
 gRPC, brokers reject what these functions find. Lists mark it where it is stored already.
-The controller rejects networks, empty hosts and reserved user names, for every interface.
+The controller rejects malformed networks, empty hosts and reserved user names, for every interface.
 A *problem* is the failure, the value and the remedy; ``None`` if nothing is wrong.
 
 A group, a transactional id or a user may legally have a star or a space in its name. Such a name is
@@ -10,7 +10,7 @@ reported all the same, because a mistake is far more likely; ``--force`` stores 
 """
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from ottla.model.acls import (
@@ -24,8 +24,8 @@ from ottla.model.acls import (
     word,
 )
 from ottla.model.errors import InvalidTopicError
-from ottla.model.image import QuotaEntity
-from ottla.model.ip_addresses import parse_address
+from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
+from ottla.model.ip_addresses import parse_address, parse_network
 from ottla.model.topic_names import check_topic_name
 
 _USER: Final = "User:"
@@ -48,7 +48,7 @@ def rule_problem(acl: Acl, users: Collection[str] = ()) -> str | None:
         unsupported_rule_problem(acl)
         or _user_problem(acl.principal.removeprefix(_USER), users)
         or _name_problem(acl)
-        or host_problem(acl.host)
+        or (network_problem(acl.host) if "/" in acl.host[1:] else host_problem(acl.host))
     )
 
 
@@ -107,14 +107,19 @@ def host_problem(host: str) -> str | None:
     if meant is not None:
         return f"{shown} is not an IP address; write {meant}"
     if "/" in host or "*" in host:
-        return f"{shown} is a network, not an IP address; name each address, or '*' for all"
+        return (
+            f"{shown} is a network, not an IP address; only the host of a rule can be a network, "
+            "written like 10.0.0.0/8"
+        )
     example = "127.0.0.1 or ::1" if host.lower() == "localhost" else "the client's address"
     return f"{shown} is not an IP address, and host names are not resolved; write {example}"
 
 
 def network_problem(host: str) -> str | None:
-    """Return why a host in CIDR notation matches no client; ``None`` for any other host."""
-    return host_problem(host) if "/" in host else None
+    """Return why a host with a slash is no network in CIDR notation."""
+    if "/" not in host or parse_network(host) is not None:
+        return None
+    return f"{host[:100]!r} is not a network; write one like 10.0.0.0/8 or 2001:db8::/32"
 
 
 def quota_problem(entity: QuotaEntity, users: Collection[str] = ()) -> str | None:
@@ -133,6 +138,37 @@ def quota_problem(entity: QuotaEntity, users: Collection[str] = ()) -> str | Non
         or _starred("client id", client_id)
         or _exact_name_problem("client id", client_id)
     )
+
+
+def override_of(
+    entity: QuotaEntity, key: str, quotas: Mapping[QuotaEntity, Collection[str]]
+) -> str | None:
+    """Return which other quota takes precedence over this one for all its clients."""
+    if entity.user is not None and entity.client_id is None:
+        rivals = [QuotaEntity(entity.user, DEFAULT_ENTITY)]
+        whose = "the same user with every client id"
+    elif entity.user is None and entity.client_id is not None:
+        rivals = [
+            QuotaEntity(DEFAULT_ENTITY, it) for it in (entity.client_id, DEFAULT_ENTITY, None)
+        ]
+        whose = "user *"
+    else:
+        return None
+    is_overridden = any(key in quotas.get(each, ()) for each in rivals)
+    return f"the {key} of {whose} takes precedence" if is_overridden else None
+
+
+def quota_mark(
+    entity: QuotaEntity,
+    key: str,
+    quotas: Mapping[QuotaEntity, Collection[str]],
+    users: Collection[str],
+) -> str | None:
+    """Return what a list says about a quota that applies to no client."""
+    if problem := quota_problem(entity, users):
+        return f"cannot match: {problem}"
+    override = override_of(entity, key, quotas)
+    return override and f"has no effect: {override}"
 
 
 def is_unmatchable_super_user(principal: str) -> bool:

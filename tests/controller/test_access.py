@@ -75,7 +75,7 @@ def test_rule_that_is_there_already_writes_nothing() -> None:
         {"principal": "ann"},
         {"name": "x" * 1001},
         {"host": ""},
-        {"host": "10.0.0.0/8"},
+        {"host": "10.0.0.0/33"},
         {"resource_type": ResourceType.CLUSTER, "operation": Operation.ALTER},
     ],
 )

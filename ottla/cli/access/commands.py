@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from ottla.cli.access.purposes import grant, revoke
 from ottla.cli.connection import Connection, connection_options, has_terminal
 from ottla.cli.options import json_option, yes_option
 from ottla.model.acls import CLUSTER_NAME, EVERY, Operation, ResourceType, word
@@ -79,6 +80,10 @@ def acl() -> None:
     """
 
 
+acl.add_command(grant)
+acl.add_command(revoke)
+
+
 @acl.command
 @click.argument("principal", metavar="USER")
 @click.argument("operation", type=_operation, metavar="OPERATION")
@@ -90,7 +95,10 @@ def acl() -> None:
     "--deny", is_flag=True, help="Deny the operation. A deny rule overrides all allow rules."
 )
 @click.option(
-    "--host", default=EVERY, metavar="ADDRESS", help="Match only clients at this IP address."
+    "--host",
+    default=EVERY,
+    metavar="ADDRESS",
+    help="Match only clients at this IP address, or in a network such as 10.0.0.0/8.",
 )
 @force_option
 @connection_options
@@ -205,12 +213,13 @@ def user() -> None:
 @user.command(name="add")
 @click.argument("name", metavar="NAME")
 @click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
+@yes_option
 @connection_options
-def add_user(name: str, *, password_stdin: bool, connection: Connection) -> None:
+def add_user(name: str, *, password_stdin: bool, yes: bool, connection: Connection) -> None:
     """Add a user, or change its password.
 
     The password comes from $OTTLA_NEW_PASSWORD, or from a prompt. Without a terminal, it is the
-    first line of standard input.
+    first line of standard input. At a terminal, it asks before it replaces a password.
     """
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
@@ -227,7 +236,7 @@ def add_user(name: str, *, password_stdin: bool, connection: Connection) -> None
         )
     if not password:
         raise click.UsageError(f"${NEW_PASSWORD} is empty; a password needs at least one character")
-    work.set_password(connection, name, password)
+    work.set_password(connection, name, password, yes=yes or not sys.stdin.isatty())
 
 
 @user.command(name="list")
@@ -245,7 +254,7 @@ def list_users(*, as_json: bool, connection: Connection) -> None:
 @yes_option
 @connection_options
 def remove_user(name: str, *, yes: bool, connection: Connection) -> None:
-    """Remove a user, and the rules that allow it something, after confirmation."""
+    """Remove a user, with its rules and quotas, after confirmation."""
     from ottla.cli.access import run as work  # noqa: PLC0415 -- brings gRPC along
 
     work.delete_user(connection, name, yes=yes)

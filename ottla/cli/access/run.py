@@ -7,9 +7,10 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_json, print_table, say
-from ottla.client.admin import checked_access
+from ottla.client.admin import checked_access, granting
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.users import (
+    password_replaced,
     plan_removal,
     protections_ended,
     remove_user,
@@ -26,7 +27,8 @@ from ottla.model.acls import (
     word,
 )
 from ottla.model.image import QuotaEntity
-from ottla.model.unmatchable import quota_problem
+from ottla.model.purposes import Wishes
+from ottla.model.unmatchable import override_of, quota_mark, quota_problem
 from ottla.model.wording import counted
 
 ResourceName = tuple[ResourceType, str]
@@ -64,6 +66,30 @@ def add(connection: Connection, acl: Acl, *, force: bool) -> None:
         say(f"note: {note}")
 
 
+def grant(connection: Connection, principal: str, wishes: Wishes, *, dry_run: bool) -> None:
+    """Add the rules of some purposes, and show them."""
+    plan = with_admin(connection, lambda admin: granting.plan_grant(admin, principal, wishes))
+    if not dry_run:
+        with_admin(connection, lambda admin: granting.grant(admin, plan))
+    for acl in plan.changed:
+        print(f"{'would add' if dry_run else 'added'}: {acl}")
+    for acl in plan.unchanged:
+        print(f"exists: {acl}")
+    for note in plan.warnings:
+        say(f"note: {note}")
+
+
+def revoke(connection: Connection, principal: str, wishes: Wishes, *, yes: bool) -> None:
+    """Remove the rules of some purposes, after asking if that lets clients in."""
+    plan = with_admin(connection, lambda admin: granting.plan_revocation(admin, principal, wishes))
+    confirm_stakes(plan.warnings, "Remove the rules?", yes=yes)
+    with_admin(connection, lambda admin: granting.revoke(admin, plan))
+    for acl in plan.changed:
+        print(f"removed: {acl}")
+    for acl in plan.unchanged:
+        print(f"kept, because another purpose needs it: {acl}")
+
+
 def list_(
     connection: Connection, user: str | None, resource: ResourceName | None, *, as_json: bool
 ) -> None:
@@ -81,7 +107,10 @@ def list_(
         return
     _print_marked(
         ("principal", "", "operation", "resource", "name", "from"),
-        [(_as_row(acl), problem) for acl, problem in problems.items()],
+        [
+            (_as_row(acl), problem and f"cannot match: {problem}")
+            for acl, problem in problems.items()
+        ],
     )
 
 
@@ -135,8 +164,11 @@ def test(
     print(f"allowed: {verdict.reason}")
 
 
-def set_password(connection: Connection, user: str, password: str) -> None:
-    """Give a user a password."""
+def set_password(connection: Connection, user: str, password: str, *, yes: bool) -> None:
+    """Give a user a password, after asking if it has one."""
+    if not yes:
+        stakes = with_admin(connection, lambda admin: password_replaced(admin, user))
+        confirm_stakes(stakes, "Replace the password?", yes=False)
     print(with_admin(connection, lambda admin: save_user(admin, user, password)))
 
 
@@ -144,14 +176,16 @@ def delete_user(connection: Connection, user: str, *, yes: bool) -> None:
     """Ask, and remove a user with the rules that allow it something."""
     plan = with_admin(connection, lambda admin: plan_removal(admin, user))
     rules = f", and {counted(len(plan.removed), 'rule')}" if plan.removed else ""
-    stake = (
-        f"removing user {user} permanently deletes its password{rules}, and ends its connections"
-    )
+    quotas = ", and its quotas" if plan.quotas else ""
+    lost = f"its password{rules}{quotas}"
+    stake = f"removing user {user} permanently deletes {lost}, and ends its connections"
     confirm_stakes([stake], f"Remove user {user}?", yes=yes)
     with_admin(connection, lambda admin: remove_user(admin, plan))
     print(f"user {user} can no longer log in")
     for acl in plan.removed:
         print(f"removed: {acl}")
+    for entity, values in plan.quotas.items():
+        print(f"removed: {_owner(entity)}: {', '.join(values)}")
     for acl in plan.kept:
         print(f"kept, because removing it could allow more: {acl}")
 
@@ -188,24 +222,22 @@ def remove_quotas(connection: Connection, entity: QuotaEntity, keys: Sequence[st
 
 
 def list_quotas(connection: Connection, *, as_json: bool) -> None:
-    """List quotas, and mark those that cannot match."""
-
-    async def call(admin: Admin) -> list[tuple[QuotaEntity, dict[str, float], str | None]]:
-        users = await checked_access.known_users(admin) or ()
-        found = await admin.list_quotas()
-        return [(entity, values, quota_problem(entity, users)) for entity, values in found.items()]
-
-    quotas = with_admin(connection, call)
+    """List quotas, and mark those that cannot match or that others override."""
+    quotas = with_admin(connection, lambda admin: admin.list_quotas())
+    users = with_admin(connection, checked_access.known_users) or ()
     if as_json:
-        print_json(
-            [_marked({**_names(entity), **values}, problem) for entity, values, problem in quotas]
-        )
+        documents = []
+        for entity, values in quotas.items():
+            overrides = (override_of(entity, key, quotas) for key in values)
+            problem = quota_problem(entity, users) or next(filter(None, overrides), None)
+            documents.append(_marked({**_names(entity), **values}, problem))
+        print_json(documents)
         return
     _print_marked(
         ("of", "quota", "value"),
         [
-            ((_owner(entity), key, f"{value:.15g}"), problem)
-            for entity, values, problem in quotas
+            ((_owner(entity), key, f"{value:.15g}"), quota_mark(entity, key, quotas, users))
+            for entity, values in quotas.items()
             for key, value in sorted(values.items())
         ],
     )
@@ -218,7 +250,7 @@ def _print_marked(columns: Sequence[str], rows: Sequence[tuple[Sequence[str], st
         return
     print_table(
         (*columns, "problem"),
-        [(*cells, f"cannot match: {problem}" if problem else "") for cells, problem in rows],
+        [(*cells, problem or "") for cells, problem in rows],
     )
 
 

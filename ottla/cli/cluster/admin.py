@@ -24,7 +24,7 @@ from ottla.model.errors import OttlaError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.limits import REPORTED_LOGS_MAX
 from ottla.model.wording import counted, named
-from ottla.tools.stakes.settings import Values, changes_of, of_settings
+from ottla.tools.stakes.settings import Values, changes_of, is_inert, of_settings
 
 LINKED_WITHIN_S: Final = 10.0
 """A voter asks again every second or so whether it is let in."""
@@ -325,6 +325,8 @@ def alter_configs(
     confirm_stakes(stakes, f"Change the settings of {resource}?", yes=yes)
     with_admin(connection, lambda admin: admin.alter_configs({resource: changes_of(values)}))
     print(f"altered settings of {resource}")
+    for key in filter(is_inert, values):
+        say(f"note: {key} is accepted for Kafka's tools, and has no effect in Ottla")
 
 
 def _resource(broker_id: int | None) -> ConfigResource:

@@ -6,6 +6,7 @@ from ottla.cli.admin_call import with_admin
 from ottla.cli.arguments import AtTime
 from ottla.cli.confirmation import confirm
 from ottla.cli.connection import Connection
+from ottla.cli.output import say
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import Emptying, check_same_topic, empty_previewed, plan_emptying
 from ottla.client.admin.logs import total_of
@@ -30,6 +31,8 @@ def empty_topics(
                 await empty_previewed(admin, name, each.topic_id, each.ends)
 
     plans = with_admin(connection, plan)
+    for remark in filter(None, (each.remark for each in plans.values())):
+        say(f"warning: {remark}")
     if any(each.ends for each in plans.values()):
         total = total_of(each.deleted for each in plans.values())
         listed = ", ".join(f"{each.deleted.records:,} of {name}" for name, each in plans.items())

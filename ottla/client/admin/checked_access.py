@@ -13,7 +13,7 @@ from ottla.model.acls import EVERY, Acl, Operation, Permission, Resource, Resour
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
 from ottla.model.ip_addresses import canonical_host
-from ottla.model.unmatchable import rule_problem, super_user_problem, unknown_user_note
+from ottla.model.unmatchable import override_of, rule_problem, super_user_problem, unknown_user_note
 
 _TESTS_AT_ONCE: Final = 8
 
@@ -63,9 +63,15 @@ async def add_rule(admin: AccessAdmin, acl: Acl, *, force: bool = False) -> tupl
 async def set_quotas(
     admin: AccessAdmin, entity: QuotaEntity, values: Mapping[str, float], *, force: bool = False
 ) -> str | None:
-    """Set quotas; return a note if their user is unknown."""
+    """Set quotas; return a note if their user is unknown, or if another quota overrides them."""
     users = await known_users(admin)
     await admin.alter_quotas(entity, values, force=force)
+    overrides: list[str | None] = []
+    with suppress(ClusterAuthorizationError):
+        quotas = await admin.list_quotas()
+        overrides = [override_of(entity, key, quotas) for key in values]
+    if override := next(filter(None, overrides), None):
+        return f"it has no effect, because {override}"
     return _note(entity.user or "", users)
 
 

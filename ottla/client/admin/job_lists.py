@@ -8,7 +8,7 @@ import re
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final, Literal, get_args
+from typing import TYPE_CHECKING, Final, Literal, get_args
 from urllib.parse import quote, unquote_to_bytes
 
 from ottla.client.admin.dead_letters import DeadLetter, letters_at
@@ -20,13 +20,19 @@ from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.queue_state import letters_of, members_and_partitions
 from ottla.client.admin.session import session_of
 from ottla.client.admin.share_groups import ShareGroupAdmin
+from ottla.common.record.filters import RecordFilter
 from ottla.common.record.records import Record
+from ottla.common.record.text_search import finder_of
 from ottla.common.runtime.scheduler import give_way, paced
+from ottla.common.schemas.codec.framing import frame_of, has_frames
 from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.model.limits import MIB
 from ottla.v1 import share_groups_pb2 as pb
+
+if TYPE_CHECKING:
+    from ottla.client.schemas.decoder import RecordDecoder
 
 JobState = Literal["waiting", "running", "retrying", "scheduled", "dead"]
 
@@ -76,6 +82,12 @@ class JobDescription:
     error: str = ""
     """Why the last attempt failed. After a change of leader, only a dead job has all of it."""
 
+    @property
+    def identity(self) -> object:
+        """Differs after a scheduled job was replaced by another with the same id."""
+        is_replaceable = self.state == "scheduled"
+        return (self.due_ms, self.key, self.value, self.headers) if is_replaceable else None
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobPage:
@@ -86,8 +98,45 @@ class JobPage:
     """Selects the next page; ``None`` on the last one."""
 
 
+@dataclass(frozen=True, slots=True)
+class JobSearch:
+    """Finds text in what a list shows of a job, as a search of records does."""
+
+    text: str
+    decoder: RecordDecoder | None = None
+    """Without one, keys and values that name a schema are not searched."""
+
+    async def matches(self, job: JobDescription) -> bool:
+        """Return whether a job has the text, in any case."""
+        if not self.text:
+            return True
+        has_text = finder_of(self.text, ignore_case=True)
+        texts = [job.id, job.worker, job.error]
+        if job.call is not None:
+            texts += job.call.name, job.call.arguments, job.call.task_id
+        if any(has_text(each.encode(errors="replace")) for each in texts):
+            return True
+        value, headers = (job.value, job.headers) if job.call is None else (None, ())
+        record = Record(0, 0, job.key, value, headers)
+        wanted = RecordFilter(text=self.text, ignore_case=True)
+        if not has_frames([record]):
+            return wanted.matches(record)
+        if self.decoder is None:
+            key = None if frame_of(record.key, headers, "key") else record.key
+            value = None if frame_of(value, headers) else value
+            return wanted.matches(Record(0, 0, key, value, headers))
+        (decoded,) = [each async for each in self.decoder.decode_each([record])]
+        return decoded.matches(record, wanted)
+
+
 async def list_jobs(
-    admin: ShareGroupAdmin, name: str, state: JobState, *, cursor: str, limit: int, search: str
+    admin: ShareGroupAdmin,
+    name: str,
+    state: JobState,
+    *,
+    cursor: str,
+    limit: int,
+    search: JobSearch,
 ) -> JobPage:
     """See :meth:`ottla.client.Admin.list_jobs`."""
     if state not in get_args(JobState):
@@ -105,7 +154,7 @@ async def list_jobs(
                 return JobPage(jobs=jobs, next_cursor=cursor)
             cursor, examined = job.id, examined + 1
             size_bytes += len(job.value or b"")
-            if _matches(job, search):
+            if await search.matches(job):
                 jobs.append(job)
             await give_way()
     return JobPage(jobs=jobs, next_cursor=None)
@@ -155,7 +204,7 @@ def schedule_id_of(job_id: str) -> bytes | None:
 
 
 async def _scheduled_page(
-    admin: ShareGroupAdmin, name: str, cursor: str, limit: int, search: str
+    admin: ShareGroupAdmin, name: str, cursor: str, limit: int, search: JobSearch
 ) -> JobPage:
     _, partitions = await members_and_partitions(admin, name)
     if all(each.topic != name for each in partitions):
@@ -164,9 +213,9 @@ async def _scheduled_page(
         request = pb.ListScheduledRequest(topic=name, cursor=bytes.fromhex(cursor), limit=limit)
     except ValueError:
         raise InvalidRequestError(f"{cursor[:300]!r} is not a cursor of scheduled jobs") from None
-    if not search:
+    if not search.text:
         return await scheduled_jobs(admin, request)
-    schedule_id = schedule_id_of(search) or search.encode(errors="replace")
+    schedule_id = schedule_id_of(search.text) or search.text.encode(errors="replace")
     first: Sequence[JobDescription] = ()
     if not cursor:  # The job with exactly this id comes first, however late it is due.
         exact = pb.ListScheduledRequest(topic=name, limit=1, schedule_ids=[schedule_id])
@@ -174,16 +223,21 @@ async def _scheduled_page(
     if len(first) == limit:
         return JobPage(jobs=first, next_cursor=_FIRST_CURSOR)
 
-    def is_wanted(job: JobDescription) -> bool:
-        return _matches(job, search) and schedule_id_of(job.id) != schedule_id
+    async def wanted(page: JobPage) -> dict[int, JobDescription]:
+        return {
+            index: job
+            for index, job in enumerate(page.jobs)
+            if schedule_id_of(job.id) != schedule_id and await search.matches(job)
+        }
 
     request.limit, room = JOBS_PER_REQUEST_MAX, limit - len(first)
     page = await scheduled_jobs(admin, request)
-    matching = [index for index, job in enumerate(page.jobs) if is_wanted(job)]
+    matching = await wanted(page)
     if len(matching) > room:  # Only the broker can make the cursor of a shorter page.
-        request.limit = matching[room]
+        request.limit = list(matching)[room]
         page = await scheduled_jobs(admin, request)
-    return JobPage(jobs=[*first, *filter(is_wanted, page.jobs)], next_cursor=page.next_cursor)
+        matching = await wanted(page)
+    return JobPage(jobs=[*first, *matching.values()], next_cursor=page.next_cursor)
 
 
 async def scheduled_jobs(admin: ShareGroupAdmin, request: pb.ListScheduledRequest) -> JobPage:
@@ -335,14 +389,3 @@ async def records_in(
                     index += 1
                 if record.offset >= run[index].first_offset:
                     yield record, run[index]
-
-
-def _matches(job: JobDescription, search: str) -> bool:
-    if not search:
-        return True
-    texts = [job.id, job.worker, job.error, (job.key or b"").decode(errors="replace")]
-    if job.call is None:
-        texts.append((job.value or b"").decode(errors="replace"))
-    else:
-        texts += job.call.name, job.call.arguments, job.call.task_id
-    return any(search.casefold() in text.casefold() for text in texts)

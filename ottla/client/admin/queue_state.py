@@ -382,7 +382,7 @@ async def _find(admin: ShareGroupAdmin, name: str) -> _Found:
     with suppress(GroupIdNotFoundError):
         group = await admin.describe_group(name)
     if group is not None and group.type != "share":
-        raise GroupIdNotFoundError(f"{name} is a consumer group, not a queue")
+        raise GroupIdNotFoundError(f"group {name} is a consumer group, not a queue")
     with suppress(GroupAuthorizationError):
         entries = (await admin.describe_configs([resource]))[resource]
     if group is None and not _is_queue(entries):

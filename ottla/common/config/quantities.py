@@ -16,8 +16,19 @@ _UNITS_MS: Final = {
     "h": 3_600_000,
     "d": 86_400_000,
     "w": 604_800_000,
+} | {
+    word + ending: unit_ms
+    for word, unit_ms in (
+        ("second", 1_000),
+        ("minute", 60_000),
+        ("hour", 3_600_000),
+        ("day", 86_400_000),
+        ("week", 604_800_000),
+    )
+    for ending in ("", "s")
 }
-_PART: Final = re.compile(rf"([0-9]{{1,18}}) ?({'|'.join(_UNITS_MS)}) ?")
+_UNIT: Final = "|".join(sorted(_UNITS_MS, key=len, reverse=True))
+_PART: Final = re.compile(rf"([0-9]{{1,18}}) ?({_UNIT}) ?")
 DURATION: Final = re.compile(rf"({_PART.pattern})+")
 
 _UNITS_BYTES: Final = {"B": 1, "KB": 1_000} | {
@@ -91,7 +102,8 @@ def setting_text_of(key: str, text: str) -> str:
 
 
 def quota_of(key: str, text: str) -> float:
-    """Return the value of a quota; a byte rate may have a unit."""
+    """Return the value of a quota; a byte rate may have a unit, such as ``MB`` or ``MB/s``."""
+    text = text.strip().removesuffix("/s")
     is_size = _SIZE_KEY.fullmatch(key) and _SIZE.fullmatch(text.strip())
     return float(size_bytes_of(text) if is_size else _unambiguous_number_of(text))
 

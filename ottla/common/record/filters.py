@@ -65,7 +65,8 @@ class RecordFilter(Struct, frozen=True):
     """``name=value``, or a name that is there."""
     field: str = ""
     """``path=value`` such as ``customer.id=17``, or a path that is there. A list on the way is
-    searched, unless the path has a number there. Numbers are compared by value."""
+    searched, unless the path has a number there, and so is a list at its end. Numbers are compared
+    by value. As in ``header``, ``=`` may have spaces around it, and the value may be in quotes."""
 
     ignore_case: bool = False
     """Whether ``text`` matches in any letter case. The other conditions are always exact."""
@@ -85,7 +86,10 @@ class RecordFilter(Struct, frozen=True):
 
     def may_be_in(self, payload: bytes, *, decoding: bool = False) -> bool:
         """Return whether a batch with these bytes may have such a record."""
-        if self.header and not all(_typed(each) in payload for each in self.header.split("=", 1)):
+        if self.header and not any(
+            all(_typed(part) in payload for part in each.split("=", 1))
+            for each in readings(self.header)
+        ):
             return False
         return (
             (
@@ -93,7 +97,7 @@ class RecordFilter(Struct, frozen=True):
                 or any(encode(len(key)) + key in payload for key in key_spellings(self.key))
             )
             and (not self.text or self._has_text(payload))
-            and (not self.field or _may_have_field(payload, self.field))
+            and (not self.field or any(_may_have_field(payload, it) for it in readings(self.field)))
         ) or (decoding and _may_name_schemas(payload))
 
     def matches(
@@ -103,7 +107,7 @@ class RecordFilter(Struct, frozen=True):
         key_json: bytes | None = None,
         value_json: bytes | None = None,
     ) -> bool:
-        """Return whether a record is selected, by its bytes or by their decoded form."""
+        """Return whether a record is selected, by its decoded form where it has one."""
         return (
             (self.since_ms is None or record.timestamp_ms >= self.since_ms)
             and (self.until_ms is None or record.timestamp_ms <= self.until_ms)
@@ -111,15 +115,28 @@ class RecordFilter(Struct, frozen=True):
                 not self.key or record.key in key_spellings(self.key) or _is_key(key_json, self.key)
             )
             and (not self.text or self._has_text(*_parts(record, key_json, value_json)))
-            and (not self.header or _has_header(record, self.header))
+            and (not self.header or any(_has_header(record, it) for it in readings(self.header)))
             and (
                 not self.field
-                or _has_field(value_json or record.value, self.field, is_decoded=bool(value_json))
+                or any(
+                    _has_field(value_json or record.value, each, is_decoded=bool(value_json))
+                    for each in readings(self.field)
+                )
             )
         )
 
     def _has_text(self, *parts: bytes | None) -> bool:
         return any(map(finder_of(self.text, ignore_case=self.ignore_case), filter(None, parts)))
+
+
+@lru_cache(maxsize=64)
+def readings(condition: str) -> tuple[str, ...]:
+    """Return ``name=value`` as it was typed, and without spaces around ``=`` and quotes."""
+    name, equals, value = condition.partition("=")
+    value = value.strip()
+    if len(value) > 1 and value[0] == value[-1] and value[0] in "\"'":
+        value = value[1:-1]
+    return tuple(dict.fromkeys([condition, name.strip() + equals + value]))
 
 
 def _typed(text: str) -> bytes:
@@ -184,9 +201,9 @@ def _pattern(wanted: str) -> re.Pattern[bytes] | None:
         return None
     pattern = rf'{re.escape(name)}"\s*:'
     if equals and _NUMBER.fullmatch(value):
-        pattern += rf'\s*"?(?:{re.escape(value)}|{_equal_numbers(value)})"?\s*[,}}]'
+        pattern += rf'\s*(?:\[|"?(?:{re.escape(value)}|{_equal_numbers(value)})"?\s*[,}}])'
     elif equals and _RARELY_ESCAPED.fullmatch(value):
-        pattern += rf'\s*"?{re.escape(value)}"?\s*[,}}]'
+        pattern += rf'\s*(?:\[|"?{re.escape(value)}"?\s*[,}}])'
     return re.compile(pattern.encode())
 
 
@@ -198,10 +215,12 @@ def _equal_numbers(number: str) -> str:
     return rf"-?(?:{whole}{decimals}|[0-9.]+[eE][-+]?[0-9]+)"
 
 
-def _parts(record: Content, *decoded: bytes | None) -> Iterable[bytes | None]:
-    yield from filter(None, decoded)
-    yield record.value
-    yield record.key
+def _parts(
+    record: Content, key_json: bytes | None, value_json: bytes | None
+) -> Iterable[bytes | None]:
+    """Yield what a page shows. In encoded data, a length or a number can look like a character."""
+    yield value_json or record.value
+    yield key_json or record.key
     for name, value in record.headers:
         if name != TYPES_HEADER:  # or a search for "time" would find every row of a table
             yield name.encode()
@@ -226,7 +245,19 @@ def _has_field(value: bytes | None, wanted: str, *, is_decoded: bool) -> bool:
         found = _at(_parse(_text_of(value)), path.split("."))
     except ValueError:
         return False
-    return any(not equals or _equals(each, text, is_decoded=is_decoded) for each in found)
+    if not equals:
+        return any(True for _ in found)
+    return any(_equals(each, text, is_decoded=is_decoded) for each in _elements(found))
+
+
+def _elements(found: Iterable[object]) -> Iterable[object]:
+    """Yield the values, with the elements of lists in place of the lists."""
+    rest = list(found)
+    while rest:
+        if isinstance(each := rest.pop(), list):
+            rest += each
+        else:
+            yield each
 
 
 class _Number(str):

@@ -21,6 +21,8 @@ OBJECT_OR_LIST: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*[{\[]")
 _CODE: Final = re.compile(rb"\\\\|(\\u[0-9a-fA-F]{4})")
 _COLOUR_CODES: Final = re.compile(COLOUR_CODE.encode())
 _SHORT_ESCAPES: Final = dict(zip('"/\b\f\n\r\t', '"/bfnrt', strict=True))
+_ESCAPE: Final = rb"\\{1,3}+"
+"""Begins an escape. In JSON that is a string inside JSON, the backslash is escaped again."""
 _LATIN_1_LETTERS: Final = range(0xC0, 0x100)
 _STEP: Final = re.compile(r"(\\*)([^\\]?)")
 """A character, with the backslashes before it."""
@@ -67,7 +69,7 @@ def _pattern(text: str, *, ignore_case: bool, with_codes: bool) -> bytes:
             is_code = text.startswith(("u005c", "u005C"), step.start(2))
             backslash = rb"\\" if is_code else rb"(?:\\u005[cC]|\\)"
             # The group is atomic, because the ways to read backslashes multiply.
-            part = rb"(?>%b{%d,%d}%b)" % (backslash, count, 2 * count, part)
+            part = rb"(?>%b{%d,%d}%b)" % (backslash, count, 4 * count, part)
         parts.append(part)
     return b"".join(parts)
 
@@ -80,10 +82,10 @@ def _letter(letter: str, *, ignore_case: bool, with_codes: bool) -> bytes:
         plain = each.encode(errors="surrogateescape")
         spellings.add(re.escape(plain.lower() if ignore_case else plain))
         if each in _SHORT_ESCAPES:
-            spellings.add(rb"\\" + _SHORT_ESCAPES[each].encode())
+            spellings.add(_ESCAPE + _SHORT_ESCAPES[each].encode())
         if ord(each) in _LATIN_1_LETTERS:
             spellings.add(each.encode("latin-1") + rb"(?![\x80-\xbf])")
         if with_codes:
             units = each.encode("utf-16-be", "surrogatepass").hex(" ", 2).split()
-            spellings.add(b"".join(rb"\\u(?i:%b)" % unit.encode() for unit in units))
+            spellings.add(b"".join(rb"%bu(?i:%b)" % (_ESCAPE, unit.encode()) for unit in units))
     return spellings.pop() if len(spellings) == 1 else b"(?:%b)" % b"|".join(sorted(spellings))

@@ -9,8 +9,8 @@ A decision is the first of these that holds:
 4. no rule covers the resource: ``allow.everyone.if.no.acl.found`` decides;
 5. otherwise: denied.
 
-Hosts are compared as addresses, whatever their spelling. The rules never change: new ones make a
-new :class:`AccessRules`.
+Hosts are compared as addresses, whatever their spelling, and a rule may name a network. The rules
+never change: new ones make a new :class:`AccessRules`.
 """
 
 from collections.abc import Collection, Iterable
@@ -32,7 +32,7 @@ from ottla.model.acls import (
     Resource,
     ResourceType,
 )
-from ottla.model.ip_addresses import canonical_host
+from ottla.model.ip_addresses import covers
 from ottla.model.limits import TOPIC_NAME_CHARACTERS_MAX
 from ottla.model.topic_names import SCHEDULED_RECORDS
 
@@ -115,7 +115,7 @@ class AccessRules:
         principals = dict.fromkeys((*spellings, EVERY_USER))
         own = (acl for rules in covering for each in principals for acl in rules.get(each, ()))
         for acl in own:
-            if acl.host not in (EVERY, host) and canonical_host(acl.host) != canonical_host(host):
+            if acl.host not in (EVERY, host) and not covers(acl.host, host):
                 continue
             is_exact = acl.operation in (operation, Operation.ALL)
             if acl.permission is Permission.DENY:

@@ -40,6 +40,8 @@ def first_at_or_after(
 ) -> FoundRecord | None:
     """Find the first record in ``[start_offset, end_offset)`` that is not before ``timestamp_ms``.
 
+    The marker of a transaction is no record: it has the time of the commit, not that of the data.
+
     Raises:
         DamagedLogError: there are no sound batches where they should be.
         CorruptMessageError: the records of the batch cannot be decompressed.
@@ -57,7 +59,8 @@ def first_at_or_after(
         for position, header in walk:
             if header.base_offset >= end_offset:
                 return None
-            if header.newest_record_ms >= timestamp_ms and header.last_offset >= start_offset:
+            is_late = header.newest_record_ms >= timestamp_ms and not header.is_control
+            if is_late and header.last_offset >= start_offset:
                 return _FoundBatch(position, header)
         return None
 

@@ -6,10 +6,17 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.client.admin import granting
 from ottla.client.admin.access import AccessVerdict
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.checked_access import add_rule, check_permission, rule_problems
-from ottla.client.admin.users import plan_removal, protections_ended, remove_user, save_user
+from ottla.client.admin.users import (
+    password_replaced,
+    plan_removal,
+    protections_ended,
+    remove_user,
+    save_user,
+)
 from ottla.common.security.plaintext import is_private
 from ottla.model.acls import (
     CLUSTER_NAME,
@@ -25,6 +32,7 @@ from ottla.model.acls import (
     word,
 )
 from ottla.model.errors import InvalidRequestError, SecurityDisabledError
+from ottla.model.purposes import NAME, PURPOSES
 from ottla.model.unmatchable import (
     principal_named,
     unknown_user_note,
@@ -32,6 +40,7 @@ from ottla.model.unmatchable import (
 from ottla.model.wording import counted
 from ottla.tools.console.forms import Question
 from ottla.tools.console.page import Page, sentence_of
+from ottla.tools.console.quotas import whose
 
 ROWS: Final = 500
 TYPES: Final = {word(each): each for each in OPERATIONS}
@@ -52,17 +61,19 @@ async def access_page(page: Page) -> Response:
     if len(found) > ROWS:
         found.sort(key=lambda rule: not problems[rule])
     asked = {name: page.asked(name) for name in ("user", "operation", "type", "name", "host")}
+    asked["operation"] = asked["operation"] or "read"
     is_tested = asked["user"] and rules is not None
     verdict, note = await _verdict(admin, asked) if is_tested else (None, None)
     return await page.render(
         "access.html",
         users=users,
         is_enforced=rules is not None,
-        rules=[(rule, _fields(rule), problems[rule]) for rule in found[:ROWS]],
+        rules=[(rule, _fields(rule), _for_form(problems[rule] or "")) for rule in found[:ROWS]],
         unknown_user_note=unknown_user_note,
         word=word,
         count=len(found),
         find=page.asked("find"),
+        purposes=PURPOSES,
         types=TYPES,
         operations=WORDS,
         asked=asked,
@@ -83,6 +94,11 @@ async def change_user(page: Page) -> Response:
         )
     if not name or not form.get("password"):
         raise InvalidRequestError("specify a user name and a password")
+    if form.get("repeated", form["password"]) != form["password"]:
+        raise InvalidRequestError("the repeated password differs; type both again")
+    # A question would put the password into a page.
+    if not form.get("replaces") and (stakes := await password_replaced(admin, name)):
+        raise InvalidRequestError(f"{stakes[0]}; to do that, select “Replace its password”")
     return page.go_to("access", done=sentence_of(await save_user(admin, name, form["password"])))
 
 
@@ -93,12 +109,48 @@ async def delete_user(page: Page) -> Response:
     says = [
         f"The user {name} will no longer be able to log in.",
         *(f"This rule is removed: {rule}." for rule in plan.removed),
+        *(f"The quotas of {whose(each)} are removed." for each in plan.quotas),
         *(f"This rule is kept, because removing it could allow more: {it}." for it in plan.kept),
     ]
     await page.confirm(Question(f"Remove {name}", says, [plan], back="/access", is_dangerous=True))
     await remove_user(admin, plan)
     rules = f" and {counted(len(plan.removed), 'rule')}" if plan.removed else ""
     return page.go_to("access", done=f"Removed the user {name}{rules}.")
+
+
+async def change_rights(page: Page) -> Response:
+    """Show the rules of some purposes, and add or remove them."""
+    form, admin = await page.form(), await page.admin()
+    principal, revokes = _principal(form.get("user", "")), bool(form.get("revoke"))
+    wishes = {
+        key: names if NAME in purpose.action else [""]
+        for key, purpose in PURPOSES.items()
+        if (names := form.get(key, "").replace(",", " ").split())
+    }
+    if not wishes:
+        raise InvalidRequestError("fill in at least one purpose")
+    plan_change = granting.plan_revocation if revokes else granting.plan_grant
+    plan = await plan_change(admin, principal, wishes)
+    if not plan.changed:
+        return page.go_to("access", done=f"{principal} has these rights already.")
+    rules = counted(len(plan.changed), "rule")
+    says = [sentence_of(each) for each in plan.warnings]
+    if revokes:
+        says += [f"This rule is kept for another purpose: {each}." for each in plan.unchanged]
+    await page.confirm(
+        Question(
+            f"{'Remove' if revokes else 'Add'} {rules}",
+            says,
+            facts=[revokes, plan.changed],
+            back="/access",
+            is_dangerous=revokes,
+            template="rights.html",
+            values={"plan": plan},
+        )
+    )
+    await (granting.revoke if revokes else granting.grant)(admin, plan)
+    done = f"{'Removed' if revokes else 'Added'} {rules} for {principal}."
+    return page.go_to("access", done=done, find=principal)
 
 
 async def change_rule(page: Page) -> Response:
@@ -113,7 +165,10 @@ async def change_rule(page: Page) -> Response:
         if not await admin.delete_acls(AclFilter(*rule)):
             raise InvalidRequestError(f"this rule no longer exists: {rule}")
         return page.go_to("access", done=f"Removed: {rule}.")
-    rule, note = await add_rule(admin, _new_rule(form))
+    try:
+        rule, note = await add_rule(admin, _new_rule(form))
+    except InvalidRequestError as error:
+        raise InvalidRequestError(_for_form(str(error))) from None
     return page.go_to("access", done=f"From now on, {rule}." + (f" Note: {note}." if note else ""))
 
 
@@ -122,6 +177,11 @@ async def _verdict(admin: Admin, asked: Mapping[str, str]) -> tuple[AccessVerdic
     operation = _chosen(WORDS, asked["operation"], "operation")
     resource = Resource(kind, asked["name"])
     return await check_permission(admin, _principal(asked["user"]), operation, resource, host)
+
+
+def _for_form(problem: str) -> str:
+    """Name the form's checkbox instead of the command's option."""
+    return problem.replace("--prefix", "“Prefix” selected")
 
 
 def _new_rule(form: Mapping[str, str]) -> Acl:

@@ -1,7 +1,9 @@
 """The console as an ASGI application: its routes, authentication and error pages."""
 
+import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -41,6 +43,7 @@ from ottla.tools.console.clients import (
     Reach,
 )
 from ottla.tools.console.cluster_pages import CLUSTER_PAGES, View, asking
+from ottla.tools.console.cluster_view import has_controller
 from ottla.tools.console.download import download_records
 from ottla.tools.console.forms import UnconfirmedError, fingerprint
 from ottla.tools.console.group_resets import reset_group, skip_record
@@ -129,6 +132,12 @@ _STATUSES: Final[Sequence[tuple[type[OttlaError], int]]] = (
     (NoBrokersAvailableError, 503),
 )
 """All other errors are 400."""
+
+_CONTROLLER_CHECK_S: Final = 2.0
+_NO_CONTROLLER: Final = (
+    "The cluster has no controller, so the change could not be confirmed. Start the stopped "
+    "brokers, and check whether it was made."
+)
 
 _NO_FORM: Final = f"The body is not a form; send its fields as {FORM_TYPE}.\n"
 
@@ -259,15 +268,28 @@ async def _answered(page: Page, handler: Handler) -> Response:
         status = next((status for kind, status in _STATUSES if isinstance(error, kind)), 400)
         if status == UNAUTHORIZED or await page.needs_registry_login(error):
             return await login_page(page, error)
+        sentence = await _explained(page, error)
         # A user who may not read a topic's records may still use its other tabs.
         is_topic = isinstance(error, TopicAuthorizationError)
         return await page.render(
             "error.html",
             status=status,
-            sentence=sentence_of(error),
+            sentence=sentence,
             topic=page.request.path_params.get("topic") if is_topic else None,
             is_denied=error.status == "PERMISSION_DENIED",
         )
+
+
+async def _explained(page: Page, error: OttlaError) -> str:
+    """Return the sentence of an error. A name at its start keeps its case."""
+    if page.request.method == "POST" and error.retriable:
+        with suppress(OttlaError, TimeoutError):
+            async with asyncio.timeout(_CONTROLLER_CHECK_S):
+                if not await has_controller(await page.admin()):
+                    return _NO_CONTROLLER
+    names = {*page.request.path_params.values(), *(await page.form()).values()}
+    text = str(error)
+    return f"{text.removesuffix('.')}." if text.partition(" ")[0] in names else sentence_of(text)
 
 
 async def _no_page(_page: Page) -> Response:

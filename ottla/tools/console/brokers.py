@@ -21,7 +21,8 @@ from ottla.model.replacing import replace
 from ottla.model.wording import named, plural
 from ottla.tools.console.cluster_view import brokers_of, by_server
 from ottla.tools.console.page import Page, address, number_in
-from ottla.tools.console.setting_changes import change_setting
+from ottla.tools.console.setting_changes import change_setting, meaning_of
+from ottla.tools.stakes.settings import is_inert
 
 CLIENTS_SHOWN: Final = 15
 
@@ -98,6 +99,8 @@ async def broker_page(page: Page) -> Response:
         sources=SOURCES,
         own=own_source(resource),
         find=page.asked("find"),
+        meaning=meaning_of,
+        is_inert=is_inert,
         without_links=without_links,
     )
 

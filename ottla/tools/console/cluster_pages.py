@@ -5,7 +5,13 @@ from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
-from ottla.tools.console.access import access_page, change_rule, change_user, delete_user
+from ottla.tools.console.access import (
+    access_page,
+    change_rights,
+    change_rule,
+    change_user,
+    delete_user,
+)
 from ottla.tools.console.brokers import broker_page, brokers_page, change_broker
 from ottla.tools.console.connectors import change_connector, connector_page, connectors_page
 from ottla.tools.console.page import Page
@@ -36,6 +42,7 @@ CLUSTER_PAGES: Final[Sequence[View]] = (
     View("/access", access_page),
     View("/access/users", change_user, changes=True),
     *asking("/access/remove-user", delete_user),
+    *asking("/access/rights", change_rights),
     View("/access/rules", change_rule, changes=True),
     View("/quotas", quotas_page),
     View("/quotas", change_quota, changes=True),

@@ -36,6 +36,7 @@ from ottla.model.wording import as_size
 from ottla.tools.console.browsing import LOOK_S, Found, Question, read_forwards
 from ottla.tools.console.clients import Clients
 from ottla.tools.console.decoding import Decoding
+from ottla.tools.console.key_search import search_index
 from ottla.tools.console.pace import Pacer
 from ottla.tools.console.page import Page
 from ottla.tools.console.selection import selection_of
@@ -75,6 +76,10 @@ async def _gather(page: Page, file: JsonLinesFile) -> None:
     selection = await selection_of(page)
     selection.logs.check()
     decoding = await page.decoding()
+    indexed = await search_index(page, selection.partitions, 1)
+    if indexed and not indexed.has_history:  # The list has only the key's current record.
+        await _add(page, file, indexed.found, decoding)
+        return
     question = Question(selection.wanted, selection.committed, _RECORDS_PER_READ, decoding)
     deadline_s = time.monotonic() + DOWNLOAD_S_MAX
     for partition, offsets in sorted(selection.ranges.items()):

@@ -19,7 +19,7 @@ async def encoded_for(page: Page, topic: str, part: Part, text: bytes | None) ->
     found = await page.clients.worker.encode(schema.resolved, text, is_key=part == "key")
     if found.body is None:
         raise InvalidRequestError(
-            f"the {part} does not match {schema.title}: {found.problem}; correct it, or choose to "
-            "send the text unchanged"
+            f"the {part} does not match {schema.title}: {found.problem}; correct it, or produce "
+            "the text unchanged on the topic's page"
         )
     return prefix_of(schema.id) + found.body

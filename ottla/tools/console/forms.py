@@ -23,7 +23,8 @@ in a row of a list, sends ``{"confirmed": fingerprint(*facts)}``; templates have
 the address, so a link cannot make a page say anything. ``base.html`` shows the message above any
 page. Name the object in it.
 
-``static/console.js`` does the rest. It keeps forms out of the browser's history, so that Back and
+``static/console.js`` does the rest. It shows an error beside the field that caused it, in a form
+that is posted or has ``data-asks``. It keeps forms out of the browser's history, so that Back and
 a reload send nothing. It refreshes the element with ``data-refresh``, unless that would erase
 input or put another row under the pointer, and then says that it has paused. It recognizes a row
 by its links and hidden fields.

@@ -8,6 +8,7 @@ from starlette.responses import Response
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import pending_letters
+from ottla.client.admin.job_lists import JobDescription
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.purging import PurgeScope, preview_purge, purge
 from ottla.client.admin.queue_readers import resend_warnings
@@ -48,9 +49,14 @@ async def change_jobs(page: Page) -> Response:
     if action not in ("cancel", "run-now"):
         raise InvalidRequestError(f"action is {action!r}; use cancel, run-now or purge")
     mark = await _checked_mark(admin, await admin.describe_queue(name), form)
-    jobs, which = counted(len(ids), "job"), await _named_jobs(admin, name, ids)
+    job = await _only_job(admin, name, ids)
+    jobs, which = counted(len(ids), "job"), _named_jobs(name, ids, job)
+    if job is not None and form.get("shown", shown := fingerprint(job.identity)) != shown:
+        done = f"Nothing was changed: job {job.id} was replaced after the page had shown it."
+        return _go_back(page, form, done)
     if action == "cancel":
-        await _confirm(page, f"Cancel {jobs}", [f"this permanently cancels {which}"], mark, ids)
+        says = [f"this permanently cancels {which}"]
+        await _confirm(page, f"Cancel {jobs}", says, mark, ids, job and job.identity, job=job)
         verb, count = "Cancelled", await admin.cancel_jobs(name, ids)
     else:
         if len(ids) > 1:
@@ -83,7 +89,8 @@ async def resolve_letters(page: Page) -> Response:
     letters = counted(ids.count, "dead letter")
     if action == "discard":
         says = [f"this permanently discards the {_named_letters(ids)} of queue {name}"]
-        await _confirm(page, f"Discard {letters}", says, mark, ids.texts())
+        job = await _only_job(admin, name, ids.texts()) if ids.count == 1 else None
+        await _confirm(page, f"Discard {letters}", says, mark, ids.texts(), job=job)
     elif says := await resend_warnings(admin, name, queue.topics):
         await _confirm(page, f"Send {letters} again", says, mark, ids.texts(), says)
     resolve = admin.resend_dead_letters if action == "resend" else admin.discard_dead_letters
@@ -143,18 +150,35 @@ async def _checked_mark(admin: Admin, queue: QueueDescription, form: Mapping[str
     return mark
 
 
-async def _confirm(page: Page, title: str, says: Sequence[str], *facts: object) -> None:
+async def _confirm(
+    page: Page, title: str, says: Sequence[str], *facts: object, job: JobDescription | None = None
+) -> None:
     sentences, back = [sentence_of(each) for each in says], _back(await page.form())
-    await page.confirm(Question(title, sentences, facts, back, leave="Back", is_dangerous=True))
+    decoded = (await (await page.decoding()).decode_list([job]))[0] if job else None
+    await page.confirm(
+        Question(
+            title,
+            sentences,
+            facts,
+            back,
+            leave="Back",
+            is_dangerous=True,
+            template="job_change.html",
+            values={"job": job, "decoded": decoded},
+        )
+    )
 
 
-async def _named_jobs(admin: Admin, name: str, ids: Sequence[str]) -> str:
+async def _only_job(admin: Admin, name: str, ids: Sequence[str]) -> JobDescription | None:
+    with suppress(OttlaError):  # Changing a job needs fewer rights than reading it.
+        return await admin.describe_job(name, ids[0]) if len(ids) == 1 else None
+    return None
+
+
+def _named_jobs(name: str, ids: Sequence[str], job: JobDescription | None) -> str:
     if len(ids) != 1:
         return f"{counted(len(ids), 'job')} of queue {name} ({named(ids)})"
-    call = ""
-    with suppress(OttlaError):  # Changing a job needs fewer rights than reading it.
-        if (job := await admin.describe_job(name, ids[0])) is not None and job.call is not None:
-            call = str(job.call)
+    call = str(job.call) if job and job.call else ""
     call = call if len(call) <= CALL_CHARACTERS_MAX else f"{call[:CALL_CHARACTERS_MAX]}…"
     return f"job {ids[0]} of queue {name}" + (f", {call}" if call else "")
 

@@ -52,10 +52,11 @@ async def _find(page: Page, name: str, state: JobState) -> JobPage:
     admin, pacer, deadline_s = await page.admin(), Pacer(), time.monotonic() + SEARCH_S
     jobs: list[JobDescription] = []
     cursor, search = page.asked("after") or None, page.asked("find")
+    decoder = (await page.viewer()).decoder
     while True:
         began_s = time.process_time()
         found = await admin.list_jobs(
-            name, state, cursor=cursor, limit=ROWS - len(jobs), search=search
+            name, state, cursor=cursor, limit=ROWS - len(jobs), search=search, decoder=decoder
         )
         jobs += found.jobs
         cursor = found.next_cursor

@@ -47,7 +47,7 @@ async def search_index(
     page: Page, partitions: Collection[TopicPartition], records_max: int
 ) -> KeySearch | None:
     """Return the newest records of the key; ``None`` if this search needs a scan."""
-    if not page.asked("key") or any(map(page.asked, _NEED_SCAN)):
+    if not page.asked_key() or any(map(page.asked, _NEED_SCAN)):
         return None
     try:
         async with asyncio.timeout(INDEX_TIMEOUT_S):
@@ -62,7 +62,7 @@ async def _search(
     topic = page.path("topic")
     before = max(places_in(page.asked("at"), topic).values(), default=None)
     async with page.clients.keys(page.user, topic) as keys:
-        spellings = key_spellings(page.asked("key"))
+        spellings = key_spellings(page.asked_key())
         lists = [[record] if record else [] for record in await keys.get_many(spellings)]
         has_history = True
         try:

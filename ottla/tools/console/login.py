@@ -8,10 +8,11 @@ it, and which counts as no login.
 
 import base64
 import binascii
+import re
 from typing import Final
 
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import RedirectResponse, Response
 
 from ottla.broker.http.port.errors import LOGIN
 from ottla.model.errors import AuthenticationError, OttlaError
@@ -21,7 +22,13 @@ from ottla.tools.console.page import Page, sentence_of
 LOGGED_OUT: Final = Credentials("logged-out", "logged-out")
 UNAUTHORIZED: Final = 401
 
+_LOGGED_OUT_HERE: Final = (
+    "You are logged out at this address. If you have logged in at another broker's address, log "
+    "out there too, or close the browser."
+)
+
 _CHALLENGE: Final = dict([LOGIN])
+_OWN_PAGE: Final = re.compile(r"/[a-z][!-~]*")
 
 
 def user_of(request: Request) -> Credentials:
@@ -35,7 +42,8 @@ async def log_in(page: Page) -> Response:
     if not page.user.username:
         raise AuthenticationError("log in with a user of the cluster")
     await page.admin()
-    return page.go_to()
+    target = page.asked("next")
+    return RedirectResponse(target, 303) if _OWN_PAGE.fullmatch(target) else page.go_to()
 
 
 async def log_out(page: Page) -> Response:
@@ -51,7 +59,7 @@ async def login_page(page: Page, error: OttlaError) -> Response:
     response = await page.render(
         "login.html",
         status=UNAUTHORIZED,
-        sentence="You are logged out." if is_logged_out else sentence_of(error),
+        sentence=_LOGGED_OUT_HERE if is_logged_out else sentence_of(error),
     )
     if page.request.url.path == "/login" or not (is_logged_out or page.is_refresh):
         response.headers.update(_CHALLENGE)

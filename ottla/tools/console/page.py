@@ -82,6 +82,10 @@ class Page:
         """Return a parameter of the address."""
         return self.request.query_params.get(name, default).strip()
 
+    def asked_key(self) -> str:
+        """Return the key that the address names; spaces around it are part of it."""
+        return self.request.query_params.get("key", "")
+
     def asked_number(self, name: str, default: int, *, most: int) -> int:
         """Return a number of the address, ``most`` at most; raises :exc:`InvalidRequestError`."""
         given = self.asked(name)
@@ -115,6 +119,7 @@ class Page:
         pieces = self._templates.get_template(template).generate(
             cluster_id=self.clients.cluster_id(self.user),
             path=self.request.url.path,
+            login=self._login_address(),
             user=self.user.username,
             now_ms=now_ms(),
             list_gaps=self.gaps,
@@ -124,6 +129,14 @@ class Page:
         )
         html = with_tokens("".join(await Pacer().collect(pieces)))
         return HTMLResponse(with_prefix(html, self.request.headers), status_code=status)
+
+    def _login_address(self) -> str:
+        """Return the address that logs in, and then returns to this page."""
+        path, query = quote(self.request.scope["path"]), self.request.url.query
+        if path == "/login":
+            return address("login", next=self.asked("next"))
+        is_page = self.request.scope.get("method") == "GET" and path != "/"
+        return address("login", next=path + (f"?{query}" if query else "") if is_page else "")
 
     async def shown_topic(self) -> TopicDescription:
         """Return the topic in the path; raises if the form's ``topic_id`` is of an earlier one."""

@@ -10,7 +10,7 @@ from ottla.common.config.quantities import quota_of
 from ottla.model import quotas
 from ottla.model.errors import InvalidRequestError
 from ottla.model.image import DEFAULT_ENTITY, QuotaEntity
-from ottla.model.unmatchable import quota_problem
+from ottla.model.unmatchable import quota_mark
 from ottla.tools.console.forms import CONFIRMED, Question, fingerprint
 from ottla.tools.console.page import Page, typed_by_user
 
@@ -42,7 +42,7 @@ class QuotaRow(NamedTuple):
     fields: Mapping[str, str]
     """Of the form that removes it."""
     problem: str | None
-    """Why it cannot match."""
+    """Why it applies to no client."""
 
 
 async def quotas_page(page: Page) -> Response:
@@ -52,7 +52,11 @@ async def quotas_page(page: Page) -> Response:
     users = await known_users(admin) or ()
     rows = [
         QuotaRow(
-            whose(entity), key, value, _fields(entity, key, value), quota_problem(entity, users)
+            whose(entity),
+            key,
+            value,
+            _fields(entity, key, value),
+            quota_mark(entity, key, found, users),
         )
         for entity, values in found.items()
         for key, value in values.items()

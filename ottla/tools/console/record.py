@@ -8,10 +8,13 @@ from ottla.client.admin.admin import Admin
 from ottla.client.admin.emptying import cleanup_policy
 from ottla.client.admin.logs import Logs
 from ottla.client.schemas.decoder import Decoded
+from ottla.common.record.records import Record
+from ottla.common.schemas.codec.framing import Part, frame_of
 from ottla.model.errors import InvalidRequestError, OffsetOutOfRangeError
 from ottla.model.ids import TopicPartition
 from ottla.tools.console.browsing import Question, Row, read_forwards
 from ottla.tools.console.commands import consume_record
+from ottla.tools.console.encoding import encoded_for
 from ottla.tools.console.page import Page, number_in
 from ottla.tools.console.records import matches_in
 from ottla.tools.console.text import Shown, form_of, shown_as
@@ -119,15 +122,26 @@ async def send_again(page: Page) -> Response:
     if is_tombstone and row.record.key is None:
         raise InvalidRequestError("this record has no key, so a tombstone would delete nothing")
     partition = await _destination(page, row, target, form.get("partition", ""))
+    _, _, key, value, headers = row.record
+    if is_tombstone:
+        value, headers = None, ()
+    if target != row.topic_partition.topic:  # In its own topic, other bytes would be another key.
+        key = await _for_topic(page, target, "key", row.record)
+    if value is not None:
+        value = await _for_topic(page, target, "value", row.record)
     async with page.clients.producer(page.user) as producer:
         written = await producer.send_and_wait(
-            target,
-            None if is_tombstone else row.record.value,
-            key=row.record.key,
-            headers=() if is_tombstone else row.record.headers,
-            partition=partition,
+            target, value, key=key, headers=headers, partition=partition
         )
     return page.go_to_produced(target, written.partition, written.offset)
+
+
+async def _for_topic(page: Page, topic: str, part: Part, record: Record) -> bytes | None:
+    """Return a part of a record, encoded by the topic's schema unless it names one itself."""
+    data = record.key if part == "key" else record.value
+    if frame_of(data, record.headers, part):
+        return data
+    return await encoded_for(page, topic, part, data)
 
 
 async def _is_compacted(page: Page) -> bool:
@@ -143,7 +157,9 @@ async def _destination(page: Page, row: Row, target: str, given: str) -> int | N
     if given.strip():
         number, count = number_in("partition", given), len(topic.partitions)
         if number >= count:
-            raise InvalidRequestError(f"{target} has no partition {number}; use 0 to {count - 1}")
+            raise InvalidRequestError(
+                f"topic {target} has no partition {number}; use 0 to {count - 1}"
+            )
         return number
     return row.partition if target == row.topic_partition.topic else None
 

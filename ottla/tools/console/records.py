@@ -8,6 +8,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from ottla.common.record.filters import readings
 from ottla.model.errors import InvalidRequestError
 from ottla.tools.console.columns import ListedColumns
 from ottla.tools.console.commands import selection_commands
@@ -75,7 +76,8 @@ async def records_page(page: Page) -> Response:
         newer=_link(selection, after=_tail(selection, search)),
         gap=_link(selection, after=page.asked("after"), at=search.at, searched=0),
         command=command,
-        export=export,
+        export="" if indexed and not indexed.has_history else export,
+        download={**selection.pinned, "scan": 1 if asked["key"] and not indexed else ""},
     )
 
 
@@ -114,9 +116,9 @@ def _deleted(selection: Selection, search: Search) -> int:
 
 def matches_in(page: Page) -> Matches:
     """Return the pattern that highlights what the request searches for."""
-    values = [page.asked(name).partition("=")[2] for name in ("header", "field")]
+    values = [readings(page.asked(name))[-1].partition("=")[2] for name in ("header", "field")]
     return matches_of(
-        page.asked("find"), ignore_case=not page.asked("case"), exact=[page.asked("key"), *values]
+        page.asked("find"), ignore_case=not page.asked("case"), exact=[page.asked_key(), *values]
     )
 
 

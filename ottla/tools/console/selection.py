@@ -59,7 +59,7 @@ class Selection(Struct, frozen=True, kw_only=True):
 async def selection_of(page: Page) -> Selection:
     """Look up what a request selects."""
     name, admin = page.path("topic"), await page.admin()
-    asked = {each: page.asked(each) for each in ASKED}
+    asked = {each: page.asked(each) for each in ASKED} | {"key": page.asked_key()}
     began_ms = page.asked_number("now", now_ms(), most=1 << 62)
     wanted = filter_of(asked, began_ms)
     (topic,) = await admin.describe_topics([name])
@@ -109,11 +109,11 @@ def _chosen_partitions(topic: str, count: int, given: str) -> Sequence[TopicPart
         number = number_in("partition", given)
         if number >= count:
             raise UnknownTopicOrPartitionError(
-                f"{topic} has no partition {number}; use 0 to {count - 1}"
+                f"topic {topic} has no partition {number}; use 0 to {count - 1}"
             )
         return [TopicPartition(topic, number)]
     if count > PARTITIONS_READ_MAX:
-        raise InvalidRequestError(f"{topic} has {count} partitions; choose one")
+        raise InvalidRequestError(f"topic {topic} has {count} partitions; choose one")
     return [TopicPartition(topic, number) for number in range(count)]
 
 

@@ -4,9 +4,10 @@ from collections.abc import Sequence
 
 from ottla.common.config.quantities import setting_text_of
 from ottla.model.administration import ConfigResource, ConfigResourceType
+from ottla.model.wording import as_size, duration
 from ottla.tools.console.forms import Question
 from ottla.tools.console.page import Page, sentence_of, typed_by_user
-from ottla.tools.stakes.settings import changes_of, of_settings
+from ottla.tools.stakes.settings import changes_of, is_inert, of_settings
 
 
 async def change_setting(
@@ -27,4 +28,17 @@ async def change_setting(
         previewed = [resource, *facts, key, value]
         await page.confirm(Question(title, says, previewed, back=back, is_dangerous=True))
     await admin.alter_configs({resource: changes_of({key: value})})
-    return f"{key} of {owner} " + ("was reset." if value is None else f"is now {value}.")
+    if value is None:
+        return f"{key} of {owner} was reset."
+    meaning = f" ({text})" if (text := meaning_of(key, value)) else ""
+    remark = " It has no effect in Ottla." if is_inert(key) else ""
+    return f"{key} of {owner} is now {value or 'empty'}{meaning}.{remark}"
+
+
+def meaning_of(key: str, value: str) -> str:
+    """Return a time or a size in readable units; empty for everything else."""
+    if not value.isdecimal() or int(value) >= 1 << 62:
+        return ""
+    if key.endswith(".ms"):
+        return duration(int(value))
+    return as_size(int(value)) if key.endswith(".bytes") else ""

@@ -37,6 +37,9 @@ from ottla.tools.stakes.partitions import of_more_partitions
 
 _COMPACTED: Final = "Compaction keeps the latest record of each key."
 
+_RETENTION_MS_MIN: Final = 60_000
+"""A smaller number without a unit more likely means days or hours."""
+
 
 async def create_topic(page: Page) -> Response:
     """Show what a new topic would be, and create it."""
@@ -44,6 +47,7 @@ async def create_topic(page: Page) -> Response:
     wanted = _new_topic(fields)
     (topic,) = await admin.create_topics([wanted], validate_only=True)
     retention = wanted.configs.get("retention.ms")
+    is_compacted = bool(fields.get("compact"))
     kept = (
         "The brokers' default retention applies."
         if retention is None
@@ -55,7 +59,8 @@ async def create_topic(page: Page) -> Response:
     brokers = counted(topic.replication_factor, "broker")
     says = [
         f"The topic {topic.name} will have {partitions}, each on {brokers}.",
-        _COMPACTED if fields.get("compact") else kept,
+        *([_COMPACTED] if is_compacted else ()),
+        *([kept] if not is_compacted or retention not in {None, "-1"} else ()),
     ]
     facts = [topic.name, topic.partitions, topic.replication_factor]
     await page.confirm(Question(f"Create {topic.name}", says, facts, back="/topics"))
@@ -92,9 +97,14 @@ async def empty_topic(page: Page) -> Response:
     now_ms = await session_of(admin).metadata.brokers_time_ms()
     plan = await plan_emptying(admin, name, before_ms=time_in(before, now_ms) if before else None)
     if not plan.ends:
-        raise InvalidRequestError(f"{name} has no records{f' before {before}' if before else ''}")
+        empty = f"topic {name} has no records{f' before {before}' if before else ''}"
+        raise InvalidRequestError(
+            f"nothing can be deleted: {plan.remark}" if plan.remark else empty
+        )
+    remarks = [sentence_of(plan.remark)] if plan.remark else []
     says = [
         f"This permanently deletes {plan.deleted.text()} of {name}.",
+        *remarks,
         "The topic, its settings, and records that are written from now on are kept.",
         "Disk space is freed in whole segments after file.delete.delay.ms (one minute by default).",
         "That of the newest segments is freed only after the next retention check.",
@@ -112,7 +122,11 @@ async def empty_topic(page: Page) -> Response:
     )
     await empty_previewed(admin, name, plan.topic_id, places_in(form.get("ends", ""), name))
     (await page.viewer()).topics.changed()
-    return page.go_to("topics", name, done=f"The records of {name} were deleted.")
+    which = f" before {before}" if before else ""
+    done = f"The records of {name}{which} were deleted."
+    if remarks:
+        done = f"The first records of {name} were deleted. {remarks[0]}"
+    return page.go_to("topics", name, done=done)
 
 
 async def delete_topic(page: Page) -> Response:
@@ -141,11 +155,16 @@ async def delete_topic(page: Page) -> Response:
 
 def _new_topic(fields: Mapping[str, str]) -> NewTopic:
     configs = {}
-    if retention := fields.get("retention", "").strip():
+    retention = fields.get("retention", "").strip()
+    if retention.isdecimal() and int(retention) < _RETENTION_MS_MIN:
+        raise InvalidRequestError(f"retention {retention} has no unit; write it like 2 days or 12h")
+    if retention:
+        text = "-1" if retention.lower() == "forever" else retention
         with typed_by_user():
-            configs["retention.ms"] = setting_text_of("retention.ms", retention)
+            configs["retention.ms"] = setting_text_of("retention.ms", text)
     if fields.get("compact"):
-        configs["cleanup.policy"] = "compact"
+        expires = configs.get("retention.ms", "-1") != "-1"
+        configs["cleanup.policy"] = "compact,delete" if expires else "compact"
     return NewTopic(
         fields.get("name", "").strip(),
         partitions=number_in("partitions", fields.get("partitions") or "0"),

@@ -22,11 +22,12 @@ from ottla.model.administration import (
 from ottla.model.errors import OttlaError, TopicAuthorizationError
 from ottla.model.ids import NO_BROKER, TopicPartition
 from ottla.model.replica_health import is_under_replicated, lagging_replicas, required_replicas
-from ottla.model.wording import as_size, duration, named, plural
+from ottla.model.wording import duration, named, plural
 from ottla.tools.console.cluster_view import NO_CONTROLLER, TopicRow, has_controller, topic_row
 from ottla.tools.console.page import Page, address
 from ottla.tools.console.rates import Amount
-from ottla.tools.console.setting_changes import change_setting
+from ottla.tools.console.setting_changes import change_setting, meaning_of
+from ottla.tools.stakes.settings import is_inert
 
 ROWS: Final = 100
 PARTITIONS_SHOWN: Final = 500
@@ -180,7 +181,8 @@ async def topic_page(page: Page) -> Response:
         ),
         entries=[each for each in entries if _is_common(each)],
         more_entries=[each for each in entries if not _is_common(each)],
-        meaning=_meaning,
+        meaning=meaning_of,
+        is_inert=is_inert,
         own=ConfigSource.DYNAMIC_TOPIC_CONFIG,
     )
 
@@ -215,15 +217,6 @@ async def partitions_page(page: Page) -> Response:
 
 def _is_common(entry: ConfigEntry) -> bool:
     return entry.source is ConfigSource.DYNAMIC_TOPIC_CONFIG or entry.key in COMMON
-
-
-def _meaning(key: str, value: str) -> str:
-    """Return a time or a size in readable units; empty for everything else."""
-    if not value.isdecimal() or int(value) >= 1 << 62:
-        return ""
-    if key.endswith(".ms"):
-        return duration(int(value))
-    return as_size(int(value)) if key.endswith(".bytes") else ""
 
 
 def status_of(partition: PartitionDescription, least_in_sync: int) -> tuple[str, str, str]:

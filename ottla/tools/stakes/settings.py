@@ -7,10 +7,11 @@ from typing import Final
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.listed_configs import BROKERS_AT_ONCE, configs_of_brokers, configs_or_errors
 from ottla.client.admin.values import TopicDescription
+from ottla.common.config.brokers.broker_setting import Section
 from ottla.common.config.brokers.resume_settings import RESUME_ROW
 from ottla.common.config.brokers.settings import SETTINGS
 from ottla.common.config.effective_settings import Settings
-from ottla.common.config.topic_settings import TOPIC_SETTINGS, canonical_value
+from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS, canonical_value
 from ottla.common.runtime.bounded_map import for_each
 from ottla.model.administration import (
     ConfigChange,
@@ -30,6 +31,7 @@ from ottla.model.errors import (
 from ottla.model.topic_names import INTERNAL_TOPICS
 from ottla.model.wording import named
 from ottla.tools.stakes import group_settings
+from ottla.tools.stakes.stoppages import of_stoppages
 from ottla.tools.stakes.topic_records import stakes_of
 from ottla.tools.stakes.topic_risks import KEYS, Risk, risks_of
 
@@ -56,15 +58,19 @@ def changes_of(values: Values) -> list[ConfigChange]:
     ]
 
 
+def is_inert(key: str) -> bool:
+    """Return whether a setting of brokers or topics is Kafka's, and has no effect in Ottla."""
+    return key in INERT_SETTINGS or (key in SETTINGS and SETTINGS[key].section is Section.INERT)
+
+
 async def of_settings(admin: Admin, resource: ConfigResource, values: Values) -> list[str]:
     """Validate a change, and return its stakes. Raises the errors of ``alter_configs``."""
     await admin.alter_configs({resource: changes_of(values)}, validate_only=True)
     try:
         if resource.type is ConfigResourceType.GROUP:
             return await group_settings.of_group(admin, resource.name, values)
-        if resource.type is ConfigResourceType.TOPIC:
-            return await _of_topic(admin, resource, values)
-        return await _of_brokers(admin, resource, values)
+        of_resource = _of_topic if resource.type is ConfigResourceType.TOPIC else _of_brokers
+        return await of_stoppages(admin, values) + await of_resource(admin, resource, values)
     except InvalidConfigError:
         raise
     except OttlaError as error:

@@ -7,6 +7,7 @@ import pytest
 from ottla.client import NewTopic
 from ottla.client.blocking import Admin, Producer
 from ottla.testing.broker_process import BrokerProcess
+from tests.checks.browser.test_readers import name_record
 from tests.support.small_disk import SmallDisk
 
 pytestmark = [pytest.mark.browser, pytest.mark.timeout(180)]
@@ -35,11 +36,11 @@ def test_record_that_stopped_a_group_is_found_and_skipped_alone(page, cluster):
     with Admin(cluster.grpc) as admin:
         admin.alter_group_offsets("stopped", {(topic, 0): 0, (topic, 1): 0})
         page.goto("/groups/stopped")
-        page.get_by_role("row").filter(has_text="not JSON").get_by_text("Skip").click()
+        name_record(page, partition=1, offset=0)
         page.get_by_role("heading", name="Skip this record").wait_for()
         page.get_by_role("cell", name="not JSON").wait_for()
         page.get_by_role("button", name="Skip this record").click()
-        page.get_by_text(f"skipped the record at offset 0 of {topic}-1").wait_for()
+        page.get_by_text(f"skips the record at offset 0 of {topic}-1").wait_for()
 
         committed = admin.group_offsets("stopped")
     assert [committed[topic, partition].offset for partition in (0, 1)] == [0, 1]

@@ -73,6 +73,37 @@ def test_reset_of_all_covers_the_partitions_without_a_commit(page, cluster):
     assert figure(page, "records behind").inner_text() == "0"
 
 
+def name_record(page, *, partition, offset):
+    form = page.locator("#skip + form")
+    form.get_by_label("Partition").fill(str(partition))
+    form.get_by_label("Offset").fill(str(offset))
+    form.get_by_role("button", name="Show the record").click()
+
+
+def test_classic_group_is_refused_a_later_record_with_a_procedure(page, cluster):
+    topic = filled(cluster, 9)
+    read_one_and_exit(cluster, topic, protocol="classic")
+    page.goto(f"/groups/{topic}")
+
+    name_record(page, partition=0, offset=7)
+
+    page.get_by_role("alert").get_by_text("commit after each record").wait_for()
+
+
+def test_going_back_after_a_skip_offers_no_other_record(page, cluster, admin):
+    topic = filled(cluster, 2)
+    admin.alter_group_offsets(topic, {(topic, 0): 0})
+    page.goto(f"/groups/{topic}")
+    name_record(page, partition=0, offset=0)
+    page.get_by_role("button", name="Skip this record").click()
+    page.get_by_text("skips the record").wait_for()
+
+    page.go_back()
+    page.reload()
+
+    page.get_by_text("is already past offset 0").wait_for()
+
+
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_first_record_on_which_a_consumer_failed_is_skipped(page, cluster, protocol):
     topic = filled(cluster, 2)
@@ -81,7 +112,7 @@ def test_first_record_on_which_a_consumer_failed_is_skipped(page, cluster, proto
     page.goto(f"/groups/{topic}")
     assert not page.locator("html, .wide").evaluate_all(TOO_WIDE)
 
-    page.get_by_role("row").filter(has_text="0/0").get_by_text("Skip").click()
+    name_record(page, partition=0, offset=0)
     page.get_by_role("button", name="Skip this record").click()
 
     page.get_by_role("cell", name="0/1").wait_for()
@@ -91,13 +122,13 @@ def test_skip_is_previewed_again_if_the_group_has_moved(page, cluster, admin):
     topic = filled(cluster, 9)
     admin.alter_group_offsets(topic, {(topic, 0): 0})
     page.goto(f"/groups/{topic}")
-    page.get_by_role("link", name="Skip the next record").click()
+    name_record(page, partition=0, offset=7)
     page.get_by_role("button", name="Skip this record").wait_for()
     admin.alter_group_offsets(topic, {(topic, 0): 5})
 
     page.get_by_role("button", name="Skip this record").click()
 
-    page.get_by_role("cell", name="0/5").wait_for()
+    page.get_by_text("what you confirmed has changed").wait_for()
     assert admin.group_offsets(topic)[topic, 0].offset == 5
 
 
@@ -105,7 +136,7 @@ def test_stuck_group_says_how_to_skip_and_its_form_ignores_no_value(page, cluste
     topic = filled(cluster, 1, timestamp_ms=1)
     with Consumer(topic, bootstrap_servers=cluster.grpc, group_id=topic, enable_auto_commit=False):
         page.goto(f"/groups/{topic}")
-        page.get_by_text("To skip it, stop the group").wait_for()
+        page.get_by_text("skip that record").wait_for()
 
     page.get_by_label("Value").fill("17")
     page.keyboard.press("Enter")
@@ -118,7 +149,7 @@ def test_group_links_to_the_transaction_that_it_waits_for(page, cluster, admin):
     admin.alter_group_offsets(topic, {(topic, 0): 0})
     with open_transaction(cluster, topic):
         page.goto(f"/groups/{topic}")
-        assert page.get_by_role("link", name="Skip the next record").count() == 0
+        assert page.get_by_role("link", name="skip that record").count() == 0
         page.get_by_role("link", name=f"till-{topic}").click()
 
         page.get_by_role("row", name=f"till-{topic} Ongoing").wait_for()

@@ -71,11 +71,19 @@ class Site(ExitStack):
 
     def allow(self, user, *rights):
         """Grant rights such as ``read,write topic dlq.*`` and ``alter cluster``; add a new user."""
+        self._add_user(user)
+        self.admin.create_acls([rule for each in rights for rule in _rules(user, *each.split())])
+
+    def grant(self, user, options):
+        """Run ``ottla acl grant``; add a new user."""
+        self._add_user(user)
+        self.ottla(SUPER_USER, "acl", "grant", user, *options.split())
+
+    def _add_user(self, user):
         if user not in self._users:
             self._users.add(user)
             self.admin.set_password(user, PASSWORD)
             self._write_profile(user, username=user, password=PASSWORD)
-        self.admin.create_acls([rule for each in rights for rule in _rules(user, *each.split())])
 
     def create_topic(self, name, configs=None):
         self.admin.create_topics([NewTopic(name, configs=configs or {})])

@@ -39,6 +39,7 @@ SMALL_ENTRIES = {
         "broker/http/port/cross_site.py:_is_address",
         "common/record/filters.py:_pattern",
         "common/record/filters.py:_remembered_moment",
+        "common/record/filters.py:readings",
         "common/record/shapes.py:_remembered_shape",
         "common/record/text_search.py:finder_of",
         "common/schemas/json_validity.py:_is_valid_cached",

@@ -15,7 +15,11 @@ ORDER = {
     "price": 1.5,
     "none": None,
 }
-ITEMS = {"items": [{"sku": "a-1"}, {"sku": "b/2"}]}
+ITEMS = {
+    "items": [{"sku": "a-1"}, {"sku": "b/2"}],
+    "tags": ["new", "vip", [7]],
+    "inner": json.dumps({"name": 'Müller & "Söhne"'}),
+}
 RECORD = Record(0, 0, b"order-17", json.dumps({**ORDER, **ITEMS}).encode(), (("trace", b"abc"),))
 BINARY = Record(1, 0, b"\x00\x07", b"\xff\xfe", (("none", None),))
 
@@ -39,6 +43,12 @@ BINARY = Record(1, 0, b"\x00\x07", b"\xff\xfe", (("none", None),))
         RecordFilter(field="none=null"),
         RecordFilter(field="items.sku=b/2"),
         RecordFilter(field="items.1.sku=b/2"),
+        RecordFilter(field="tags=vip"),
+        RecordFilter(field="tags=7"),
+        RecordFilter(field="customer.id = 17"),
+        RecordFilter(field='customer.name="Größe & Co"'),
+        RecordFilter(header="trace = abc"),
+        RecordFilter(text='Müller & "Söhne"'),
         RecordFilter(key="order-17", text="Co", header="trace=abc", field="price"),
     ],
 )
@@ -56,6 +66,7 @@ def test_record_is_found(wanted: RecordFilter) -> None:
         RecordFilter(header="race"),
         RecordFilter(field="customer.id=1"),
         RecordFilter(field="id=17"),
+        RecordFilter(field="tags=vi"),
         RecordFilter(field="items.0.sku=b/2"),
         RecordFilter(field="items.9.sku"),
         RecordFilter(key="order-17", text="nothing"),
@@ -144,3 +155,9 @@ def test_field_is_compared_by_value_unless_it_is_text(stored, typed, in_plain, i
 
 def test_decoded_key_is_compared_by_value():
     assert RecordFilter(key="1250").matches(BINARY, key_json=b"1250.0")
+
+
+def test_encoded_bytes_of_a_decoded_value_are_not_searched() -> None:
+    record = Record(0, 0, None, b"\0\0\0\0\1\x08C-978" + b"x" * 28, ())
+
+    assert not RecordFilter(text="C-978").matches(record, value_json=b'{"customer": "C-97"}')

@@ -25,6 +25,7 @@ from tests.integration.access.secured_broker import (
 from tests.tools.console.browser import hidden_fields, visit
 
 LEAVER = "leaver"
+SKIPPED = {"group": GROUP, "topic": TOPIC, "partition": "0", "offset": "0"}
 PLACES = {"topic": TOPIC, "group": GROUP, "partition": 0, "offset": 0, "broker": 0,
           "connector": CONNECTOR, "queue": SHARE_GROUP, "name": "console.css",
           "subject": f"{TOPIC}-none-value", "schema": 999, "suffix": "csv"}  # fmt: skip
@@ -41,6 +42,8 @@ def row(
     path = at or pattern.replace(":path", "").format(**PLACES)
 
     async def is_served(broker: SecuredBroker) -> bool:
+        if "skip-record" in path:
+            await broker.admin.alter_group_offsets(GROUP, {(TOPIC, 0): 0})
         if "remove-user" in path:
             await broker.admin.set_password(LEAVER, "x")
         if pattern.endswith("/empty"):
@@ -120,6 +123,8 @@ CONSOLE_ROWS = [
         group=GROUP, topic=TOPIC, to="start"),
     row("POST /reset-group", "read group and read topic",
         group=GROUP, topic=TOPIC, to="start"),
+    row("GET /skip-record", "describe group and read topic", shows=SECRET, **SKIPPED),
+    row("POST /skip-record", "read group and read topic", shows=SECRET, **SKIPPED),
     row("GET /queues", "describe group or describe cluster", shows=f"/queues/{SHARE_GROUP}"),
     row("GET /queues/{queue:path}", "describe group"),
     row("GET /jobs", "describe group and read topic", shows=SECRET, queue=SHARE_GROUP,
@@ -142,7 +147,9 @@ CONSOLE_ROWS = [
     row("GET /connectors/{connector:path}", "describe cluster"),
     row("POST /connectors", "alter cluster", name=CONNECTOR, action="resume"),
     row("GET /access", "describe cluster"),
-    row("POST /access/users", "alter cluster", name=LEAVER, password="x"),
+    row("POST /access/users", "alter cluster", name=LEAVER, password="x", replaces="1"),
+    row("GET /access/rights", "describe cluster", user=LEAVER, consume="x"),
+    row("POST /access/rights", "alter cluster", user=LEAVER, consume="x"),
     row("GET /access/remove-user", "describe cluster", name=LEAVER),
     row("POST /access/remove-user", "alter cluster", name=LEAVER),
     row("POST /access/rules", "alter cluster",

@@ -307,7 +307,7 @@ GRPC_ROWS = [
     row("Cluster.WatchMetadata", "describe topic", "of all topics", shows=TOPIC),
     row("Cluster.DescribeCluster", NO_RIGHT),
     row("Cluster.DescribeCluster", "describe topic", "counts topics", shows="\ntopics:"),
-    row("Cluster.ListRecentChanges", "describe topic", shows=TOPIC),
+    row("Cluster.ListRecentChanges", "describe topic", shows="TOPICS_CREATED"),
     row("Cluster.DescribeBroker", "describe cluster"),
     row("Cluster.ListLogEvents", "alter cluster"),
     row("Cluster.DescribeQuorum", "describe cluster"),

@@ -190,8 +190,8 @@ async def test_deliberate_difference_has_a_reason_and_excuses_no_other():
     assert not deliberate("METADATA that creates", Difference("topics=29", "-"))
 
 
-@pytest.mark.parametrize("host", ["", "10.0.0.0/8"])
-async def test_rule_with_an_empty_host_or_a_network_is_rejected(broker, host):
+@pytest.mark.parametrize("host", ["", "10.0.0.0/33"])
+async def test_rule_with_an_empty_host_or_a_malformed_network_is_rejected(broker, host):
     await broker.grant(holding("all cluster"))
 
     assert await codes(broker, "CREATE_ACLS", 3, principal="User:bob", host=host) == {42}

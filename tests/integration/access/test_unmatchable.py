@@ -46,9 +46,8 @@ RATE = "connection_creation_rate"
         ({"name": "app-*", **OF_GROUP}, "write 'app-' with --prefix"),
         ({"name": "app ", **OF_GROUP}, "white space"),
         ({"resource_type": ResourceType.GROUP}, "a group has no operation write"),
-        ({"host": "10.0.0.0/8"}, "is a network"),
+        ({"host": "10.0.0.0/33"}, "is not a network"),
         ({"host": "10.0.*"}, "is a network"),
-        ({"host": "10.0.0.1/32"}, "write 10.0.0.1"),
         ({"host": "/10.0.0.1"}, "write 10.0.0.1"),
         ({"host": "[::1]:9092"}, "write ::1"),
         ({"host": "localhost"}, "127.0.0.1"),
@@ -198,14 +197,14 @@ async def test_unsupported_rule_is_rejected_in_spite_of_force_and_the_others_are
     assert await broker.admin.list_acls() == [LITERAL]
 
 
-async def test_rule_for_a_network_is_rejected_over_grpc_and_in_spite_of_force(broker):
+async def test_rule_for_a_malformed_network_is_rejected_over_grpc_and_in_spite_of_force(broker):
     await broker.set_rules()
 
-    with pytest.raises(InvalidRequestError, match="is a network"):
-        await broker.admin.create_acls([LITERAL._replace(host="10.0.0.0/8")])
-    forced = await run(broker, acl, "add ann write --topic hr --deny --host 10.0.0.0/8 --force")
+    with pytest.raises(InvalidRequestError, match="is not a network"):
+        await broker.admin.create_acls([LITERAL._replace(host="10.0.0.0/33")])
+    forced = await run(broker, acl, "add ann write --topic hr --deny --host 10.0.0.0/33 --force")
 
-    assert "is a network" in forced.stderr
+    assert "is not a network" in forced.stderr
     assert not await broker.admin.list_acls()
 
 
@@ -224,7 +223,7 @@ async def test_console_rejects_a_rule_and_a_quota(broker):
     )
     of_quota = await page(broker, "POST", "/quotas", ip="10.0.0.0/8", key=RATE, value="1")
 
-    assert "write 'hr.' with --prefix" in of_rule.text
+    assert "write 'hr.' with “Prefix” selected" in of_rule.text
     assert "is a network" in of_quota.text
 
 

@@ -47,13 +47,13 @@ async def test_adding_a_user_is_told_from_changing_a_password(broker):
     ]
 
 
-async def test_removed_user_takes_its_allow_rules_along(broker):
+async def test_removed_user_takes_its_rules_along(broker):
     await broker.admin.set_password("bob", "x")
     await broker.set_rules(ALLOWS, DENIES, rule("read topic"))
 
     said = (await run(broker, user, "remove bob --yes")).stdout
 
-    assert set(await broker.admin.list_acls()) == {DENIES, rule("read topic")}
+    assert set(await broker.admin.list_acls()) == {rule("read topic")}
     assert f"removed: {ALLOWS}" in said
 
 

@@ -44,9 +44,9 @@ async def acl_has_no_host_name(_, via):
     await via.add_acl(ACL._replace(host="gateway"))
 
 
-@rule("add_acl", outcome=Rejected("is a network"))
-async def acl_is_not_for_a_network(_, via):
-    await via.add_acl(ACL._replace(host="10.0.0.0/8"))
+@rule("add_acl", outcome=Rejected("is not a network"))
+async def acl_is_not_for_a_malformed_network(_, via):
+    await via.add_acl(ACL._replace(host="10.0.0.0/33"))
 
 
 @rule(

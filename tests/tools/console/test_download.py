@@ -203,6 +203,9 @@ class InterruptedPage:
     def asked(self, _name):
         return ""
 
+    def asked_key(self):
+        return ""
+
     def asked_number(self, _name, default, **_bounds):
         return default
 

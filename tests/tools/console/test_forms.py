@@ -84,7 +84,7 @@ async def test_message_names_what_was_changed(site):
 
     reply = await site.post(f"/topics/{topic}", key="max.message.bytes", value="5000")
 
-    assert f"max.message.bytes of {topic} is now 5000." in await site.after(reply)
+    assert f"max.message.bytes of {topic} is now 5000 (5.0 kB)." in await site.after(reply)
 
 
 async def test_message_is_shown_only_to_the_user_who_made_the_change():

@@ -145,6 +145,8 @@ async def test_pages_of_a_wide_group_and_queue_keep_the_partition_that_waited_lo
 
 async def test_last_of_many_rules_is_shown_if_it_cannot_match(site):
     rules = [rule("read topic", f"topic-{number}") for number in range(access.ROWS)]
-    await site.set_rules(*rules, rule("read topic", "zz", principal="User:zz", host="zz.example"))
+    await site.set_rules(*rules)
+    unmatchable = rule("read topic", "zz", principal="User:zz", host="zz.example")
+    await site.admin.create_acls([unmatchable], force=True)
 
     assert "zz.example" in await site.text("/access")

@@ -17,7 +17,7 @@ from ottla.common.runtime.memory import memory_budget
 from ottla.common.runtime.system_clock import SystemClock
 from ottla.common.security.access import AccessRules, is_reserved
 from ottla.model.acl_set import AclSet
-from ottla.model.acls import Operation, Resource, ResourceType, word
+from ottla.model.acls import CLUSTER, Operation, Resource, ResourceType, word
 from ottla.model.errors import (
     ClusterAuthorizationError,
     GroupAuthorizationError,
@@ -154,6 +154,14 @@ class Authorizer:
         """Raise the error of :meth:`refusal` if there is one."""
         if (error := self.refusal(operation, resource)) is not None:
             raise error
+
+    def check_writer(self) -> None:
+        """Raise for a caller that may write to no topic, unless it has Kafka's older right."""
+        if self.refusal(Operation.IDEMPOTENT_WRITE, CLUSTER) is not None:
+            raise ERRORS[ResourceType.CLUSTER](
+                f"{CALLER.get().principal} may not write to any topic; an administrator can allow "
+                "write on the topic (ottla acl grant USER --produce TOPIC)"
+            )
 
     def refusals(
         self, operation: Operation, partitions: Iterable[TopicPartition]

@@ -312,5 +312,5 @@ class AuthorizedProducerIdsService:
         self, current: tuple[ProducerId, ProducerEpoch] | None
     ) -> tuple[ProducerId, ProducerEpoch]:
         if not self._authorizer.allows_some(Operation.WRITE, ResourceType.TOPIC):
-            self._authorizer.check(Operation.IDEMPOTENT_WRITE, CLUSTER)
+            self._authorizer.check_writer()
         return await self._inner.init_producer_id(current)

@@ -54,6 +54,52 @@ document.addEventListener("submit", ({ target }) => {
   }
 });
 
+const TYPED = "input:not([type=hidden], [type=checkbox]), textarea";
+
+// Puts a message after the field whose text or name it mentions, or else at the end of the form.
+const showMistake = (form, message) => {
+  const fields = [...form.querySelectorAll(TYPED)];
+  const byLength = fields.filter((each) => each.value.trim()).sort((a, b) => b.value.length - a.value.length);
+  const field = byLength.find((each) => message.includes(`'${each.value.trim()}'`))
+    ?? fields.find((each) => message.toLowerCase().split(" ", 2).includes(each.name))
+    ?? byLength.find((each) => each.type !== "password" && message.includes(each.value.trim()))
+    ?? (fields.length === 1 ? fields[0] : null);
+  const line = Object.assign(document.createElement("p"), { className: "mistake", role: "alert", textContent: message });
+  if (!field) return form.append(line);
+  (form.matches(".fields") ? field.closest("label") ?? field : form.lastChild).after(line);
+  field.ariaInvalid = "true";
+  return field.focus();
+};
+
+// A mistake keeps the form, so the script sends it. A question changes nothing, and is requested
+// again to be shown.
+let isRepeated = false;
+document.addEventListener("submit", async (event) => {
+  const { target: form, submitter } = event;
+  const isPosted = form.getAttribute("method") === "post";
+  if (isRepeated || !form.querySelector(TYPED) || !(isPosted || "asks" in form.dataset)) return;
+  event.preventDefault();
+  const address = new URL(form.getAttribute("action") ?? "", location.href);
+  const fields = new URLSearchParams(new FormData(form, submitter));
+  if (!isPosted) address.search = fields;
+  let message = "This broker does not respond. Check whether the change was made before you retry.";
+  try {
+    const response = await fetch(address, isPosted ? { method: "POST", body: fields } : {});
+    if (response.redirected) return location.assign(response.url);
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (response.ok || [401, 409].includes(response.status)) {
+      isRepeated = true;
+      form.requestSubmit(submitter);
+      isRepeated = false;
+      return;
+    }
+    message = (page.querySelector("[role=alert]") ?? page.body).textContent;
+  } catch { /* the message is above */ }
+  form.querySelector(".mistake")?.remove();
+  for (const each of form.querySelectorAll("[aria-invalid]")) each.ariaInvalid = null;
+  showMistake(form, message);
+});
+
 // Returns the page at an address, which must have the element `id`. Throws an error for the user.
 const load = async (address, id) => {
   let text;

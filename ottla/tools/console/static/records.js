@@ -90,7 +90,9 @@ const follow = (link) => {
         const page = await load(address, "rows");
         if (press !== presses) return;
         for (const old of rows.querySelectorAll(".new")) old.classList.remove("new");
-        for (const row of show(page, "prepend")) row.classList.add("new");
+        const arrived = show(page, "prepend");
+        for (const row of arrived) row.classList.add("new");
+        if (arrived.length) document.querySelectorAll("[data-outdates]").forEach((each) => each.remove());
         trim();
         address = page.querySelector("[data-follow]").href;
         note("Following.");

@@ -18,12 +18,12 @@ FATES = ("sent", "sent soon", "retrying", "dead", "scheduled")
 
 class Emails(Feature):
     def start(self):
-        allow, queue = self.site.allow, (f"topic {QUEUE}", f"group {QUEUE}")
-        allow(SHOP, f"write topic {QUEUE}", "write topic __scheduled_records")
-        allow("mailer", *(f"read {x}" for x in queue), f"describe-configs group {QUEUE}")
+        allow = self.site.allow
+        self.site.grant(SHOP, f"--schedule {QUEUE}")
+        self.site.grant("mailer", f"--work {QUEUE}")
         allow("support", f"read topic {QUEUE}", f"describe,describe-configs group {QUEUE}")
         allow("support", f"read topic dlq.{QUEUE}*")
-        allow(OFFICER, f"read,delete topic {QUEUE}")
+        self.site.grant(OFFICER, f"--erase {QUEUE}")
         backoff = {f"share.retry.backoff{x}.ms": str(HOUR_MS) for x in ("", ".max")}
         self.site.admin.create_queue(QUEUE, configs=backoff)
         self._jobs, self._sent = defaultdict(set), set()

@@ -19,16 +19,8 @@ class Invoices(Feature):
 
     def start(self):
         for each in (SENDER, WORKER):
-            self.site.allow(each, "create,read,write topic celery---*")
-        self.site.allow(SENDER, f"write topic {QUEUE}*", "write topic __scheduled_records")
-        self.site.allow(
-            WORKER,
-            f"read topic {QUEUE}*",
-            f"read,describe-configs group {QUEUE}*",
-            f"read topic dlq.{QUEUE}*",
-        )
-        self.site.allow(OFFICER, f"read,delete topic {QUEUE}")
-        self.site.admin.create_queue(QUEUE)
+            self.site.grant(each, f"--celery {QUEUE}")
+        self.site.grant(OFFICER, f"--erase {QUEUE}")
         self._app = self.site.enter_context(application(profile=self.site.profile(SENDER)))
         self._results = {}
         self._worker = Program(self.site, WORKER, sys.executable, *f"{_WORKER} {_QUIET}".split())

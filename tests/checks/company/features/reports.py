@@ -13,9 +13,7 @@ class Reports(Feature):
 
     def start(self):
         self._warehouse = self.company.features["warehouse"]
-        self.site.allow(
-            WORKER, f"read group connect-{LOADER}", f"read,describe-configs topic {TOPIC}"
-        )
+        self.site.grant(WORKER, f"--loader {LOADER} --consume {TOPIC}")
         self._warehouse.connect("load", LOADER, "--topic", TOPIC, "--to", self._database.address)
 
     @property

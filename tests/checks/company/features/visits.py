@@ -26,21 +26,10 @@ class Visits(Feature):
     def start(self):
         if not _PYTHON.exists():
             raise NotAvailableError("needs Quix Streams: make setup-streams")
-        self.site.allow(SHOP, f"write topic {CLICKS}")
-        self.site.allow(OFFICER, f"read,delete topic {CLICKS}", f"read,delete topic {VISITS}")
-        own = "read,write,create,describe-configs"
-        self.site.allow(
-            GROUP,
-            *(f"{own} topic {each}" for each in (PREFIX + CUSTOMERS, CLICKS, VISITS)),
-            *(
-                f"{own},delete,alter-configs topic {each}__{GROUP}*"
-                for each in ("changelog", "repartition", "unmatched", "late", "watermarks")
-            ),
-            f"create,write topic dlq.{GROUP}",
-            "read topic connect-tables",
-            f"read group {GROUP}",
-            f"write transactional-id {GROUP}*",
-        )
+        self.site.grant(SHOP, f"--produce {CLICKS}")
+        self.site.grant(OFFICER, f"--erase {CLICKS} --erase {VISITS}")
+        inputs = f"--consume {PREFIX}{CUSTOMERS} --consume {CLICKS}"
+        self.site.grant(GROUP, f"--stream {GROUP} {inputs} --produce {VISITS}")
         for each in (CLICKS, VISITS):
             self.site.create_topic(each)
         self._matched, self._unmatched, self._is_running = set(), set(), True

@@ -31,15 +31,7 @@ class Warehouse(Feature):
 
     def start(self):
         ensure_connect(os.environ, print)
-        self.site.allow(
-            WORKER,
-            "read group ottla-connect",
-            *(f"all topic {each}*" for each in ("connect-", "__debezium-heartbeat.", "shop.")),
-            "write transactional-id ottla-connect-*",
-            "write transactional-id connect-cluster-ottla-connect",
-            f"read group connect-{LOADER}",
-            "describe-configs cluster",
-        )
+        self.site.grant(WORKER, f"--connector {CONNECTOR} --loader {LOADER}")
         self._start_worker()
         self.source, self.database = Database(self.site), Database(self.site)
         self.source.sql(_TABLES)

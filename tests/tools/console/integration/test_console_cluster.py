@@ -90,7 +90,7 @@ def test_rule_is_removed_alone(browser: Browser) -> None:
     question = browser.post("/access/rules", **rule, host="*", deny="1", remove="1")
     removed = browser.confirm("/access/rules", question)
 
-    assert "Removed: User:eve may not all group g." in removed.text
+    assert "Removed: User:eve may not do anything with group g." in removed.text
     assert "eve no such user; only for a token allow all group g" in removed.text
 
 
