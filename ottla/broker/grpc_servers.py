@@ -5,8 +5,8 @@ import socket
 from ottla.broker.grpc.calls import Calls
 from ottla.broker.grpc.certified_calls import CertifiedCalls
 from ottla.broker.grpc.listeners import GrpcListeners, Server
+from ottla.broker.grpc.relay import Relay
 from ottla.broker.grpc.server import GrpcServer
-from ottla.broker.grpc.tls_relay import TlsRelay
 from ottla.broker.wiring import BrokerParts, between_brokers
 from ottla.cluster.api.services import Services
 from ottla.cluster.rpc.follow.port import ReplicationPort
@@ -31,13 +31,14 @@ def grpc_servers(
         tls = relayed if listener.is_encrypted else None
         is_native = listener.is_encrypted and not tls
         vouched = files.connections if is_native and files.tls.client_certificate_required else None
+        is_relayed = tls is not None or (calls.memory.budget.is_small and not is_native)
         return GrpcServer(
             served,
             clock,
             calls,
             credentials=files.of_grpc_server() if is_native else None,
             certified=None if vouched is None else CertifiedCalls(vouched),
-            relay=TlsRelay(tls, calls.logins) if tls else None,
+            relay=Relay(tls, calls.logins, calls.admission.shedding.count) if is_relayed else None,
             between_brokers=between_brokers(parts) if serves_brokers else (),
             listener=listener.name,
             cluster_id=lambda: parts.control.applied.image.cluster_id,

@@ -77,7 +77,7 @@ class HttpApis:
         from ottla.broker.http.port.api import Api  # noqa: PLC0415
 
         memory, limits = self._calls.memory, self._config.connections
-        body_bytes_max = min(limits.request_bytes_max, memory.budget.grpc_message_bytes)
+        body_bytes_max = min(limits.request_bytes_max, memory.budget.message_bytes)
         publishing = Publishing(
             lambda: _wired(self._served()[0].publish),
             access=lambda: _wired(self._served()[0].access),

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from ottla.broker.access_parts import authorizer_of, callers_of
 from ottla.broker.grpc.callers import Callers
-from ottla.broker.grpc.tls_relay import peer_name
+from ottla.broker.grpc.relay import peer_name
 from ottla.broker.http.port.client import Client
 from ottla.cluster.api.access import CALLER
 from ottla.cluster.api.metadata_cache import MetadataCache

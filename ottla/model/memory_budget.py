@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from ottla.model.limits import (
     DECOMPRESSED_BYTES_MAX,
+    GIB,
     KAFKA_UNSENT_BYTES_MAX,
     KIB,
     MIB,
@@ -48,6 +49,11 @@ class MemoryBudget(Struct, frozen=True):
     """The bounds of a broker that may use ``limit_bytes``."""
 
     limit_bytes: int
+
+    @property
+    def is_small(self) -> bool:
+        """Whether gRPC could receive more than is free during one stall of the event loop."""
+        return self.limit_bytes < GIB
 
     @property
     def request_bytes(self) -> int:
@@ -115,9 +121,17 @@ class MemoryBudget(Struct, frozen=True):
         return min(2**31 - 1, self.limit_bytes // GRPC_CONNECTION_BYTES)
 
     @property
-    def grpc_message_bytes(self) -> int:
-        """The largest gRPC request. It is in memory up to four times; 512 MiB admit any batch."""
-        return min(REQUEST_BYTES_MAX, self.limit_bytes // 5)
+    def message_bytes(self) -> int:
+        """The largest request of any protocol, which is in memory up to four times.
+
+        512 MiB admit 32 times the default limit of a batch, and 2 GiB admit any batch.
+        """
+        return min(REQUEST_BYTES_MAX, self.limit_bytes // 16)
+
+    @property
+    def checked_batch_bytes(self) -> int:
+        """The size to which a producer's batch may expand, if its records must be checked."""
+        return min(DECOMPRESSED_BYTES_MAX, self.limit_bytes // 16)
 
     @property
     def grpc_items(self) -> int:
@@ -137,7 +151,7 @@ class MemoryBudget(Struct, frozen=True):
     @property
     def grpc_reads(self) -> int:
         """How many gRPC requests of unknown size can safely be received at the same time."""
-        return max(1, self.limit_bytes // 4 // self.grpc_message_bytes)
+        return max(1, self.limit_bytes // 16 // self.message_bytes)
 
     @property
     def grpc_window_bytes(self) -> int:

@@ -7,5 +7,5 @@ Read in this order:
 * ``log.py``, ``produce_stream.py`` and ``fetch_stream.py``: records.
 * ``admission.py``, ``admitted_calls.py`` and ``pending_read.py``: how requests are kept within the
   memory.
-* ``callers.py`` and ``tls_relay.py``: who is calling.
+* ``callers.py``: who is calling. ``relay.py``: the ports whose bytes pass through the event loop.
 """

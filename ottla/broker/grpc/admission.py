@@ -17,7 +17,9 @@ Until it is asked, HTTP/2 flow control stops the client after one window. Three 
   are sending their first message, except the oldest; if that does not help, all that await one.
   Copying or parsing a large message blocks the event loop, and with it these measurements, while
   gRPC's threads go on receiving. So after fast growth, or after a large message, all messages are
-  held back until the memory has stopped growing.
+  held back until the memory has stopped growing. Behind a relay, which a broker with little memory
+  has, nothing arrives unseen: the memory is measured after each mebibyte, and while it is short,
+  the relay pauses.
 """
 
 import asyncio
@@ -88,6 +90,10 @@ REQUESTS_SHED: Final = Event("grpc.requests_shed", Severity.WARNING)
 _CRITICAL_SHARE: Final = 8
 """With less than the limit divided by this free, the memory that is reserved for requests and
 responses also counts towards a shortage."""
+
+_WATCHED_FROM_SHARE: Final = 4
+_TIGHT_SHARE: Final = 3
+"""With less than the limit divided by this free, a relay passes on only a mebibyte per pause."""
 
 _HARMLESS_SHARE: Final = 32
 """A message, or the growth between two measurements, is harmless up to the free memory divided by
@@ -287,10 +293,10 @@ class Reception:
 
     def _check_size(self, size_bytes: int) -> None:
         budget = self._admission.memory.budget
-        if size_bytes > budget.grpc_message_bytes:
+        if size_bytes > budget.message_bytes:
             raise MessageTooLargeError(
                 f"a request of {size_bytes} bytes is too large for a broker with "
-                f"{budget.limit_bytes} bytes of memory; send at most {budget.grpc_message_bytes}, "
+                f"{budget.limit_bytes} bytes of memory; send at most {budget.message_bytes}, "
                 "or raise the broker's memory limit"
             )
 
@@ -415,6 +421,7 @@ class _Shedding:
         self._held: list[Reception] = []
         """Calls whose message has arrived, and that wait until the memory has stopped growing."""
         self._is_growing = False
+        self._unmeasured_bytes = 0
         self._memory = memory
         self._turns = turns
         self._timer: asyncio.TimerHandle | None = None
@@ -432,6 +439,19 @@ class _Shedding:
         if self._timer is None:
             self._floor_bytes = self._used_bytes = self._memory.live_bytes()
             self._check_later()
+
+    def count(self, size_bytes: int) -> float:
+        """Count bytes that a relay has passed on; return the seconds for which it must pause."""
+        self._unmeasured_bytes += size_bytes
+        if self._unmeasured_bytes < MIB:
+            return 0
+        self._unmeasured_bytes = 0
+        limit_bytes = self._memory.budget.limit_bytes
+        if self._memory.used_bytes() < limit_bytes // _WATCHED_FROM_SHARE:
+            return 0
+        has_shed = self._measure()
+        is_tight = limit_bytes - self._used_bytes < limit_bytes // _TIGHT_SHARE
+        return GRPC_SHED_PAUSE_MS / 1000 if has_shed or is_tight else 0
 
     def hold_arrived(self, reception: Reception) -> bool:
         """Put off copying a message, whose size is not known yet; return whether it must wait."""
@@ -483,8 +503,8 @@ class _Shedding:
                 reception.resume()
             self._held.clear()
 
-    def _measure(self) -> None:
-        """Shed calls unless what may be in transit fits twice more."""
+    def _measure(self) -> bool:
+        """Shed calls unless what may be in transit fits twice more; return whether it does not."""
         used_bytes = self._memory.live_bytes()
         if self._is_short(used_bytes):
             self._memory.trim()
@@ -494,7 +514,7 @@ class _Shedding:
         self._floor_bytes = min(self._floor_bytes, used_bytes)
         if not self._is_short(used_bytes):
             self._shed_at_bytes = None
-            return
+            return False
         self._turns.reset()
         shed = self._select(used_bytes)
         for reception in shed:
@@ -505,6 +525,7 @@ class _Shedding:
             self._memory.trim_later()
             limit_bytes = self._memory.budget.limit_bytes
             emit(REQUESTS_SHED, calls=len(shed), used_bytes=used_bytes, limit_bytes=limit_bytes)
+        return True
 
     def _is_short(self, used_bytes: int) -> bool:
         memory = self._memory

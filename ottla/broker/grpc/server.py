@@ -35,9 +35,9 @@ from ottla.broker.grpc.log import LogServicer
 from ottla.broker.grpc.misdirected_calls import MisdirectedCalls
 from ottla.broker.grpc.pubsub import PubSubServicer
 from ottla.broker.grpc.reflection import enable_reflection
+from ottla.broker.grpc.relay import Relay, RelayedCalls
 from ottla.broker.grpc.request_time import RequestTime
 from ottla.broker.grpc.share_groups import ShareGroupsServicer
-from ottla.broker.grpc.tls_relay import RelayedCalls, TlsRelay
 from ottla.broker.grpc.topics import TopicsServicer
 from ottla.broker.grpc.transactions import TransactionsServicer
 from ottla.cluster.api.services import Services
@@ -145,7 +145,7 @@ def _memory_options(budget: MemoryBudget) -> list[tuple[str, int]]:
     """Bound the connections, a request, and what a call may send before it is admitted."""
     return [
         ("grpc.max_allowed_incoming_connections", budget.grpc_connections),
-        ("grpc.max_receive_message_length", budget.grpc_message_bytes),
+        ("grpc.max_receive_message_length", budget.message_bytes),
         ("grpc.per_message_decompression", 0),  # Admission does that, within the broker's memory.
         *fixed_window(budget.grpc_window_bytes),
     ]
@@ -179,12 +179,12 @@ class GrpcServer:
         *,
         credentials: Callable[[], grpc.ServerCredentials] | None = None,
         certified: CertifiedCalls | None = None,
-        relay: TlsRelay | None = None,
+        relay: Relay | None = None,
         between_brokers: Sequence[Callable[[grpc.aio.Server], None]] = (),
         listener: str = "",
         cluster_id: Callable[[], str] = str,
     ) -> None:
-        """Prepare; ``credentials`` or a ``relay`` turn TLS on. Call on the serving event loop.
+        """Prepare; ``credentials`` turn TLS on, as a ``relay`` may. Call on the serving event loop.
 
         ``between_brokers`` add the services that only other brokers call. ``listener`` is the name
         by which clients of this port get the addresses of other brokers. Calls for another cluster
@@ -244,6 +244,8 @@ class GrpcServer:
         if self._relay is not None:
             bound = await self._relay.start(host, port)
             self._server.add_insecure_port(self._relay.target)
+            if not self._relay.is_encrypted:
+                self.calls.logins.ports |= {bound}
         else:
             places = await asyncio.to_thread(places_of, host)
             _, bound = listen_at(places, port, self._listen)

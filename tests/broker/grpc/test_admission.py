@@ -8,7 +8,7 @@ import pytest
 from ottla.broker.grpc.admission import Admission, looks_compressed
 from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
-from ottla.model.limits import BATCH_BYTES_MAX, GIB, MIB, REQUEST_BYTES_MAX
+from ottla.model.limits import GIB, MIB, REQUEST_BYTES_MAX
 from ottla.model.memory_budget import MemoryBudget
 from ottla.v1.pubsub_pb2 import SubscribeRequest
 from tests.support.polling import until
@@ -83,9 +83,9 @@ async def being_read(calls: list[Call]) -> list[bool]:
     return [call.is_read.is_set() for call in calls]
 
 
-def test_the_largest_batch_fits_into_a_request_from_512_mib_on() -> None:
-    assert MemoryBudget(512 * MIB).grpc_message_bytes > BATCH_BYTES_MAX + MIB
-    assert MemoryBudget(GIB).grpc_message_bytes == REQUEST_BYTES_MAX
+def test_the_largest_batch_fits_into_a_request_from_2_gib_on() -> None:
+    assert MemoryBudget(512 * MIB).message_bytes == 32 * MIB
+    assert MemoryBudget(2 * GIB).message_bytes == REQUEST_BYTES_MAX
 
 
 async def test_a_large_request_keeps_its_turn_until_it_is_served() -> None:

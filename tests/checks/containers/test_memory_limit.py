@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from ottla.model.limits import BATCH_BYTES_MAX, MIB
+from ottla.model.limits import MIB
 from tests.checks.containers import floods
 from tests.checks.containers.compose import READY_TIMEOUT_S, is_ready
 from tests.checks.containers.floods import LARGE_BYTES, PRODUCE, Clients, produce_request
@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.containers, pytest.mark.timeout(1200)]
 
 LIMIT_BYTES = 512 * MIB
 SERVED_OR_REJECTED = {"OK", "RESOURCE_EXHAUSTED"}
+LARGEST_BYTES = 33_000_000
 FLOOD_S = 6
 SIZES = {"ordinary": 1_000_000, "large": LARGE_BYTES}
 
@@ -151,7 +152,7 @@ async def test_no_mix_of_requests_gets_it_killed_or_stops_other_writers(limited,
     kinds = [
         (
             draw.choice(["grpc", "grpc", "http", "kafka"]),
-            draw.choice([1_000_000, 7_000_000, LARGE_BYTES, 99_000_000]),
+            draw.choice([1_000_000, 7_000_000, LARGE_BYTES, LARGEST_BYTES, 99_000_000]),
             draw.random() < 0.5,
             draw.random() < 0.3,
         )
@@ -182,7 +183,7 @@ async def test_no_mix_of_requests_gets_it_killed_or_stops_other_writers(limited,
 
 
 async def test_after_a_kill_it_recovers_the_largest_batches_and_serves_them(limited) -> None:
-    size_bytes = BATCH_BYTES_MAX - 200
+    size_bytes = LARGEST_BYTES
     async with limited.clients() as clients:
         await clients.create("largest", count=2, size_bytes=size_bytes)
     limited.container.kill()

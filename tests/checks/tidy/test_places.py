@@ -152,7 +152,7 @@ OTHERS = {
         "tools/connect/login.py",
         "tools/connect/plugin.py",
         "tools/connect/secrets.py",
-        "broker/grpc/tls_relay.py",
+        "broker/grpc/relay.py",
         "tools/mirror/kafka/properties.py",
         "common/schemas/protoc.py",
         "common/security/broker_secret.py",

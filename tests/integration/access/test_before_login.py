@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from ottla.broker.grpc.logins import Logins
-from ottla.broker.grpc.tls_relay import peer_name
+from ottla.broker.grpc.relay import peer_name
 from ottla.cluster.rpc.follow.framing import PREFACE
 from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.common.runtime.memory import memory_budget

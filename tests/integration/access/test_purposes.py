@@ -1,6 +1,7 @@
 """Each purpose works with only its rights, and the manual lists exactly those.
 
-Stream applications, Celery, connectors and loaders run with theirs in ``tests/checks/company``.
+Stream applications, Celery, connectors, loaders and erasures run with theirs in
+``tests/checks/company``.
 """
 
 import asyncio
@@ -67,24 +68,19 @@ async def test_job_is_scheduled_and_worked_on(broker):
     await grant_only(broker, "--schedule mail --work mail")
     done = asyncio.Queue()
 
-    async def send(job):
-        done.put_nowait(job.value)
+    async def send(job: bytes):
+        done.put_nowait(job)
 
     async with Producer(broker.address, **LOGIN) as producer:
         await producer.send("mail", b"hello", delay=0.001)
-    async with Worker("mail", send, bootstrap_servers=broker.address, **LOGIN):
+    running = asyncio.create_task(
+        Worker("mail", send, bootstrap_servers=broker.address, **LOGIN).run()
+    )
+    try:
         assert await done.get() == b"hello"
-
-
-@pytest.mark.extended
-async def test_erasure_works(broker):
-    await broker.create_topic("people")
-    await broker.store("people", b"data", key=b"17")
-    await grant_only(broker, "--erase people")
-
-    await command(broker, "erase", "people", "--key", "17", "--yes")
-
-    assert len(await broker.admin.list_erasures()) == 1
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
 
 
 async def test_second_grant_adds_nothing_and_says_so(broker):

@@ -131,12 +131,13 @@ class KafkaServer:
         Raises :exc:`OSError` if another program has taken an address meanwhile.
         """
         limits = self._limits
+        request_bytes_max = min(limits.request_bytes_max, self._memory.budget.message_bytes)
         self._quotas = quotas
         self._sasl = sasl or Sasl({})
         self._shared = Shared(
             dispatch=Dispatch(
                 apis,
-                request_bytes_max=limits.request_bytes_max,
+                request_bytes_max=request_bytes_max,
                 instruments=self._instruments,
                 quotas=quotas,
                 responses=self._memory.responses,
@@ -144,7 +145,7 @@ class KafkaServer:
             memory=self._memory.requests,
             unsent=UnsentResponses(self._memory.budget.unsent_bytes),
             received=memoryview(bytearray(KAFKA_RECEIVE_BYTES)),
-            request_bytes_max=limits.request_bytes_max,
+            request_bytes_max=request_bytes_max,
             idle_max_ms=limits.idle_max_ms,
             instruments=self._instruments,
             advice=AddressAdvice(

@@ -114,7 +114,9 @@ class BatchPreparation:
         else:
             return await in_slices(self._checking(batch, settings, check, records))
         async with self._large:
-            records = await decode_on_thread(partial(iterate_records, batch))
+            bytes_max = memory_budget().checked_batch_bytes
+            read = partial(iterate_records, batch, decompressed_bytes_max=bytes_max)
+            records = await decode_on_thread(read)
             return await in_slices(self._checking(batch, settings, check, records))
 
     def _checking(

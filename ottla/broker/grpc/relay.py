@@ -1,13 +1,16 @@
-"""TLS for a gRPC listener whose clients show a certificate or log in.
+"""Relays the bytes of a gRPC listener to a gRPC server on a Unix socket, for two reasons.
 
-gRPC for Python either requires a client certificate or never asks for one. So on such a listener
-OpenSSL performs the handshake with an optional certificate, and the bytes are relayed to a gRPC
-server on a Unix socket. Each relayed connection binds a random name, which gRPC reports as the
+* gRPC for Python either requires a client certificate or never asks for one. So on a listener whose
+  clients show a certificate or log in, OpenSSL performs the handshake with an optional one.
+* gRPC's threads receive messages of any size, however busy the event loop is. Behind a relay they
+  get only what the loop has counted, which a broker with little memory needs.
+
+Each relayed connection binds a random name, which gRPC reports as the
 peer. :class:`RelayedCalls` finds the client by that name, and gives the call the client's address
 and certificate, so that nothing behind it sees a difference. A call by any other way is rejected.
 
-A client without a certificate may call only the services for clients, and only with a login, which
-:class:`~ottla.broker.grpc.callers.Callers` then verifies.
+With TLS, a client without a certificate may call only the services for clients, and only with a
+login, which :class:`~ottla.broker.grpc.callers.Callers` then verifies.
 
 Each direction stops reading while the other end does not take what it was sent.
 """
@@ -45,6 +48,9 @@ if TYPE_CHECKING:
 else:
     ServerInterceptor = grpc.aio.ServerInterceptor
 
+type Inflow = Callable[[int], float]
+"""Counts the bytes that have arrived, and returns for how many seconds to read no more."""
+
 DESCRIPTORS_SHARE: Final = 8
 """A connection takes three descriptors; all together leave most of them to Kafka and the logs."""
 
@@ -69,11 +75,17 @@ class RelayedClient(Struct, frozen=True):
     """What the client's certificate says about it, or empty if it has no certificate."""
 
 
-class TlsRelay:
+class Relay:
     """The port of one listener."""
 
-    def __init__(self, tls: Callable[[], ssl.SSLContext], logins: Logins) -> None:
+    def __init__(
+        self, tls: Callable[[], ssl.SSLContext] | None, logins: Logins, inflow: Inflow
+    ) -> None:
         """``tls`` returns the newest context."""
+        self.is_encrypted: Final = tls is not None
+        self._inflow = inflow
+        self._outer: set[_End] = set()
+        self._is_holding = False
         self._tls = tls
         self._logins = logins
         self._pending = PendingLogins("gRPC")
@@ -116,6 +128,9 @@ class TlsRelay:
             return  # a check of the port
         peer, close = peer_name(*accepted.getpeername()[:2]), task_closer()
         self._logins.known.discard(peer)
+        if not self.is_encrypted:  # It is treated like a connection that gRPC has accepted.
+            await self._relay(accepted, peer)
+            return
         self._logins.awaited[peer] = partial(self._pending.release, close)
         try:
             await self._pending.wait(host_of(peer), close)
@@ -128,11 +143,11 @@ class TlsRelay:
     async def _relay(self, accepted: socket.socket, peer: str) -> None:
         name = secrets.token_hex(_NAME_BYTES)
         # The name is forgotten before its socket is closed, and another could take it.
-        outer, inner = _End(), _End(lost=lambda: self._clients.pop(name, None))
+        outer, inner = _End(count=self._count), _End(lost=lambda: self._clients.pop(name, None))
         local = socket.socket(socket.AF_UNIX)
         try:
-            transport = await accept_tls(accepted, outer, self._tls(), port="gRPC")
-            client = RelayedClient(peer, authentication_on(transport))
+            client = RelayedClient(peer, await self._accept(accepted, outer))
+            self._outer.add(outer)
             if client.authentication:
                 self._pending.release(task_closer())
             self._connect(local, name)
@@ -147,9 +162,26 @@ class TlsRelay:
             await asyncio.wait(closed, timeout=KAFKA_TLS_SHUTDOWN_TIME_MAX_S)
         finally:
             self._clients.pop(name, None)
+            self._outer.discard(outer)
             outer.abort()
             inner.abort()
             asyncio.get_running_loop().call_soon(local.close)  # after its transport has let go
+
+    async def _accept(self, accepted: socket.socket, outer: _End) -> Mapping[str, list[bytes]]:
+        if self._tls is None:
+            await asyncio.get_running_loop().connect_accepted_socket(lambda: outer, accepted)
+            return {}
+        return authentication_on(await accept_tls(accepted, outer, self._tls(), port="gRPC"))
+
+    def _count(self, size_bytes: int) -> None:
+        if (pause_s := self._inflow(size_bytes)) and not self._is_holding:
+            self._hold(is_held=True)
+            asyncio.get_running_loop().call_later(pause_s, partial(self._hold, is_held=False))
+
+    def _hold(self, *, is_held: bool) -> None:
+        self._is_holding = is_held
+        for each in self._outer:
+            each.pause_for("memory", is_paused=is_held)
 
     def _connect(self, local: socket.socket, name: str) -> None:
         local.settimeout(0)
@@ -162,7 +194,13 @@ class TlsRelay:
 class _End(asyncio.Protocol):
     """One of the two connections of a relayed client."""
 
-    def __init__(self, lost: Callable[[], object] = lambda: None) -> None:
+    def __init__(
+        self,
+        lost: Callable[[], object] = lambda: None,
+        count: Callable[[int], None] = lambda _: None,
+    ) -> None:
+        self._count = count
+        self._pauses: set[str] = set()
         self.closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._lost = lost
         self._transport: asyncio.Transport | None = None
@@ -174,6 +212,12 @@ class _End(asyncio.Protocol):
         self._other = other
         while self._early:
             self.data_received(self._early.pop(0))
+
+    def pause_for(self, reason: str, *, is_paused: bool) -> None:
+        """Read only while there is no reason to pause."""
+        (self._pauses.add if is_paused else self._pauses.discard)(reason)
+        if (transport := self._open()) is not None:
+            (transport.pause_reading if self._pauses else transport.resume_reading)()
 
     def close(self) -> None:
         if (transport := self._open()) is not None:
@@ -191,14 +235,15 @@ class _End(asyncio.Protocol):
             self._early.append(data)
         elif (transport := self._other._open()) is not None:  # noqa: SLF001
             transport.write(data)
+            self._count(len(data))
 
     def pause_writing(self) -> None:
-        if self._other is not None and (transport := self._other._open()):  # noqa: SLF001
-            transport.pause_reading()
+        if self._other is not None:
+            self._other.pause_for("reader", is_paused=True)
 
     def resume_writing(self) -> None:
-        if self._other is not None and (transport := self._other._open()):  # noqa: SLF001
-            transport.resume_reading()
+        if self._other is not None:
+            self._other.pause_for("reader", is_paused=False)
 
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
@@ -233,7 +278,7 @@ class _RelayedContext:
 class RelayedCalls(ServerInterceptor):
     """Precedes the interceptors that need the caller; its handlers are all coroutines."""
 
-    def __init__(self, relay: TlsRelay, client_services: Collection[str]) -> None:
+    def __init__(self, relay: Relay, client_services: Collection[str]) -> None:
         self._relay = relay
         self._client_prefixes = tuple(f"/{service}/" for service in client_services)
 
@@ -251,9 +296,10 @@ class RelayedCalls(ServerInterceptor):
         if client is None:
             # Mostly the client has hung up since it sent the call.
             await abort(
-                context, AuthenticationError("the call did not arrive on an open TLS connection")
+                context, AuthenticationError("the call did not arrive on an open connection")
             )
-        if not client.authentication and (error := self._refusal(method, context)):
+        needs_login = self._relay.is_encrypted and not client.authentication
+        if needs_login and (error := self._refusal(method, context)):
             await abort(context, error)
         return _RelayedContext(context, client)
 
