@@ -186,6 +186,7 @@ class UntidyTopic:
 
 def _meets(record, asked):
     begin = str(asked.get("from", "start"))
+    parts = [record.key, record.value, record.headers]
     first = 0 if begin == "start" else int(begin)
     return (
         (record.is_committed or "uncommitted" in asked)
@@ -193,13 +194,13 @@ def _meets(record, asked):
         and record.timestamp_ms <= asked.get("until", record.timestamp_ms)
         and record.partition == asked.get("partition", record.partition)
         and record.key == asked.get("key", record.key)
-        and ("find" not in asked or _has_text(record, asked["find"], "case" in asked))
-        and ("header" not in asked or _has(record.headers, asked["header"]))
-        and ("field" not in asked or _has(record.value, asked["field"]))
+        and ("find" not in asked or has_text(parts, asked["find"], matches_case="case" in asked))
+        and ("header" not in asked or has_field(record.headers, asked["header"]))
+        and ("field" not in asked or has_field(record.value, asked["field"]))
     )
 
 
-def _has_text(record, text, matches_case):
+def has_text(parts, text, *, matches_case=False):
     def texts(value):
         if isinstance(value, dict):
             return [each for pair in value.items() for each in texts(list(pair))]
@@ -208,12 +209,10 @@ def _has_text(record, text, matches_case):
         return [] if value is None else [str(value)]
 
     case = str if matches_case else str.lower
-    return any(
-        case(text) in case(each) for each in texts([record.key, record.value, record.headers])
-    )
+    return any(case(text) in case(each) for each in texts(parts))
 
 
-def _has(value, condition):
+def has_field(value, condition):
     path, equals, wanted = condition.partition("=")
     found = [value]
     for name in path.split("."):
@@ -222,6 +221,8 @@ def _has(value, condition):
         else:
             items = [one for each in found for one in (each if isinstance(each, list) else [each])]
             found = [each[name] for each in items if isinstance(each, dict) and name in each]
+    if equals:
+        found = [one for each in found for one in (each if isinstance(each, list) else [each])]
     return any(
         not equals or each == (wanted if isinstance(each, str) else float(wanted)) for each in found
     )

@@ -205,7 +205,7 @@ class FrameReader:
 
     def _check(self, size: int, api: tuple[int, int], start: memoryview) -> None:
         if not _FRAME_BYTES_MIN <= size <= self._bytes_max:
-            raise _invalid_size(size, start)
+            raise _invalid_size(size, start, self._bytes_max)
         self._check_size(size, *api)
         self._checked_api, self._checked_size = api, size
 
@@ -259,10 +259,10 @@ class FrameReader:
         self._claim.received()
 
 
-def _invalid_size(size: int, start: memoryview) -> DisconnectError:
+def _invalid_size(size: int, start: memoryview, bytes_max: int) -> DisconnectError:
     """Return the error for an invalid size; it names the protocol if it is a known one."""
     content = bytes(start)
     for prefix, what in _OTHER_PROTOCOLS:
         if content.startswith(prefix):
             return DisconnectError(f"the client's data looks like {what}")
-    return DisconnectError(f"invalid request size of {size} bytes")
+    return DisconnectError(f"invalid request size of {size} bytes; the limit is {bytes_max}")

@@ -2,12 +2,14 @@
 
 import re
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 
 from ottla.client import NewTopic, TopicPartition
 from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.model import dead_letters
+from ottla.model.errors import OttlaError
 from ottla.testing.sandbox import OttlaCluster
 from tests.support.polling import wait_until
 from tests.tools.console.browser import hidden_fields
@@ -63,7 +65,37 @@ def test_lag_leaves_out_an_offline_partition_and_says_so(cluster, admin):
     assert "The lag leaves out single-2." in page
     skip = "/skip-record?group=readers&topic=single&partition=2&offset=0"
     assert browser.get(skip).status == 400
+    assert browser.get("/topics/single/records.csv").status == 400
+    assert browser.get("/topics/single/empty").status == 400
     assert browser.get("/reset-group?group=readers&to=end").status == 400
+
+
+def test_skip_is_carried_out_although_the_coordinator_has_moved(cluster, admin):
+    topic = cluster.topic()
+    send(cluster, topic, 3)
+    admin.alter_group_offsets(topic, {TopicPartition(topic, 0): 0})
+    doomed = cluster.coordinator_of(topic)
+    browser = browser_beside(cluster, doomed)
+    question = browser.get(f"/skip-record?group={topic}&topic={topic}&partition=0&offset=0")
+
+    doomed.kill()
+    wait_until(lambda: browser.confirm("/skip-record", question).status == 200, interval_s=0.5)
+
+    assert admin.group_offsets(topic)[TopicPartition(topic, 0)].offset == 1
+
+
+def test_group_is_no_longer_blocked_after_the_timeout_of_its_transaction(cluster, admin):
+    topic, browser = cluster.topic(), Browser(cluster.brokers[0].http)
+    admin.alter_group_offsets(topic, {TopicPartition(topic, 0): 0})
+    options = {"transactional_id": topic, "transaction_timeout_ms": 3000}
+    with suppress(OttlaError), Producer(cluster.direct_grpc, **options) as producer:
+        producer.begin_transaction()
+        producer.send_offsets_to_transaction({TopicPartition(topic, 0): 1}, topic)
+        assert "waits for" in browser.get(f"/groups/{topic}").text
+
+        wait_until(lambda: "waits for" not in browser.get(f"/groups/{topic}").text, interval_s=0.5)
+
+    assert admin.group_offsets(topic)[TopicPartition(topic, 0)].offset == 0
 
 
 @pytest.mark.parametrize("doomed_topic", ["{}", "dlq.{}"])

@@ -113,3 +113,5 @@ def test_no_page_shows_a_controller_or_a_healthy_topic_without_a_majority(cluste
     for path in ("/", "/topics", "/topics/diary/partitions"):
         page = browser.get(path).text
         assert ("There is no controller" in page, "healthy" in page) == (True, False), path
+    saved = browser.post("/topics/diary", key="segment.ms", value="2d")
+    assert "has no controller" in saved.text
