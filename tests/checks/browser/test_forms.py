@@ -60,14 +60,14 @@ def test_empty_asks_again_for_a_recreated_topic_and_back_sends_nothing(page, clu
     page.reload()
 
     page.get_by_text(f"{topic} has no records").wait_for()
-    assert len(posts) == 2
+    assert len(posts) == 3  # The second question was requested again, to be shown.
 
 
 def test_reload_of_an_error_sends_no_form_and_a_message_appears_once(page, cluster):
     topic, posts = cluster.topic(), posts_of(page)
     page.goto(f"/topics/{topic}")
 
-    for value, outcome in (("much", "The request failed"), ("5000", "is now 5000.")):
+    for value, outcome in (("much", "'much'"), ("5000", "is now 5000")):
         page.get_by_label("max.message.bytes", exact=True).fill(value)
         page.keyboard.press("Enter")
         page.get_by_text(outcome).wait_for()

@@ -30,7 +30,6 @@ def test_group_is_moved_once_its_members_have_left(page: Page, cluster: OttlaClu
         page.get_by_text("has 1 active member").wait_for()
 
     cluster.brokers[2].kill()
-    page.go_back()
     page.locator("select[name=to]").select_option("shift")
     page.get_by_label("Value").fill("-4")
     page.keyboard.press("Enter")

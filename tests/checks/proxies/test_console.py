@@ -27,8 +27,10 @@ def visit(tmp_path):
     if shutil.which("nginx") is None:
         pytest.skip("nginx is not installed")
     authority, port = Authority(tmp_path, "authority"), free_port()
-    certificate, key = authority.issue("localhost")
-    origin, tls = f"https://localhost:{port}", ssl.create_default_context(cafile=authority.ca)
+    certificate, key = authority.issue("proxy")
+    origin, tls = f"https://127.0.0.1:{port}", ssl.create_default_context(cafile=authority.ca)
+
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT  # The test's authority names no key usage.
 
     def visit(path, form=None):
         body = None if form is None else urlencode(form).encode()
@@ -41,14 +43,15 @@ def visit(tmp_path):
         except URLError:
             return False
 
-    with OttlaCluster(1, {"http.console.hosts": f"localhost:{port}"}) as cluster:
+    with OttlaCluster(1, {"http.console.hosts": f"127.0.0.1:{port}"}) as cluster:
         shown = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/console.md").read_text(), re.DOTALL)[
             1
         ]
         location = shown.replace("https://b.example:8092", cluster.brokers[0].http)
+        location = location.replace("/etc/ottla/ca.pem", str(authority.ca))
         (tmp_path / "nginx.conf").write_text(
             f"server {{ listen 127.0.0.1:{port} ssl; ssl_certificate {certificate}; "
-            f"ssl_certificate_key {key}; {location.replace('/etc/ottla/ca.pem', str(authority.ca))} }}"
+            f"ssl_certificate_key {key}; {location} }}"
         )
         (tmp_path / "main.conf").write_text(NGINX_FRAME.format(tmp_path))
         with subprocess.Popen(["nginx", "-c", tmp_path / "main.conf"]) as process:

@@ -28,7 +28,7 @@ SCHEMAS = {
     "JSON": '{"type": "object"}',
 }
 NAMES = ("Müller", 'Zoë "Z"', "a/b")
-# In Avro, the length of a string of 24 to 28 bytes is stored as a digit, and in Protobuf from 48 on.
+# In Avro, the length of a string of 24 to 28 bytes is stored as a digit; in Protobuf, of 48 to 57.
 NOTES = (*("x" * length for length in (24, 28, 56)), *(json.dumps({"to": it}) for it in NAMES))
 TEXTS = ("C-97", "C-978", "C-970", "8x", "vip", "müller", 'Zoë "Z"', "a/b")
 FIELDS = ("tags=vip", "tags=vi", "customer=C-97", "tags.0=new")
