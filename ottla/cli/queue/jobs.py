@@ -24,7 +24,7 @@ from ottla.cli.queue.letters import as_document
 from ottla.cli.records.decoding import Decoding
 from ottla.client.admin import purging
 from ottla.client.admin.admin import Admin
-from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
+from ottla.client.admin.job_lists import JobDescription, JobPage, JobSearch, JobState, list_jobs
 from ottla.client.admin.queue_state import blocked_summary, purge_summary
 from ottla.client.schemas.decoder import NOT_DECODED, DecodedRecord
 from ottla.common.schemas.codec.framing import has_frames
@@ -56,7 +56,8 @@ def list_(
     """List jobs."""
 
     async def call(admin: Admin) -> tuple[JobPage, list[DecodedRecord]]:
-        page = await _find(admin, name, wanted)
+        decoder = Decoding(connection, registry_url).decoder if wanted.search else None
+        page = await _find(admin, name, wanted, JobSearch(wanted.search, decoder))
         return page, await _decoded(connection, registry_url, page.jobs)
 
     page, decoded = with_admin(connection, call)
@@ -75,13 +76,14 @@ def list_(
         say(f"for more, add --after {page.next_cursor}")
 
 
-async def _find(admin: Admin, name: str, wanted: Wanted) -> JobPage:
+async def _find(admin: Admin, name: str, wanted: Wanted, search: JobSearch) -> JobPage:
     """Follow the cursors until there are enough jobs, or all are examined."""
     found: list[JobDescription] = []
     cursor = wanted.cursor
     while True:
-        page = await admin.list_jobs(
-            name, wanted.state, cursor=cursor, limit=wanted.limit - len(found), search=wanted.search
+        room = wanted.limit - len(found)
+        page = await list_jobs(
+            admin, name, wanted.state, cursor=cursor or "", limit=room, search=search
         )
         found += page.jobs
         if (cursor := page.next_cursor) is None or len(found) >= wanted.limit:

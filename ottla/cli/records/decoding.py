@@ -27,7 +27,7 @@ class Decoding:
     def __init__(self, connection: Connection, url: str | None) -> None:
         self._is_required = url is not None
         timeout_ms = REQUEST_TIMEOUT_MS if self._is_required else OPTIONAL_TIMEOUT_MS
-        self._decoder = RecordDecoder(open_registry(connection, url, request_timeout_ms=timeout_ms))
+        self.decoder = RecordDecoder(open_registry(connection, url, request_timeout_ms=timeout_ms))
         self._reported: set[str] = set()
 
     async def decode(self, records: Sequence[ConsumerRecord]) -> dict[int, DecodedRecord]:
@@ -41,7 +41,7 @@ class Decoding:
         self, records: Sequence[T], name_of: Callable[[T], str]
     ) -> list[DecodedRecord]:
         """Return the decoded form of each record; ``name_of`` identifies one in a warning."""
-        decoded = [each async for each in self._decoder.decode_each(records)]
+        decoded = [each async for each in self.decoder.decode_each(records)]
         for record, parts in zip(records, decoded, strict=True):
             for name, part in (("key", parts.key), ("value", parts.value)):
                 if part is not None and part.json is None:
@@ -57,16 +57,16 @@ class Decoding:
         """Raise if a file of the matching records could lack one of them, or its fields."""
         for record in records if decodings else ():
             decoded = decodings[record.offset]
-            if not self._decoder.problem_of(decoded):
+            if not self.decoder.problem_of(decoded):
                 continue
             if decoded.matches(record, wanted):
-                check_decoded(decoded, self._decoder.failure)
+                check_decoded(decoded, self.decoder.failure)
             elif decoded.could_match(record, wanted):
-                raise self._decoder.failure or undecided(record.topic_partition, record.offset)
+                raise self.decoder.failure or undecided(record.topic_partition, record.offset)
 
     def _report(self, place: str, part: Decoded) -> None:
         is_known = part.schema_type is not None
-        failure = None if is_known else self._decoder.failure
+        failure = None if is_known else self.decoder.failure
         if failure is not None and self._is_required:
             raise failure
         if is_known:

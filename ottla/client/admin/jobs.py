@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from ottla.client.admin import job_lists, job_requests
 from ottla.client.admin.cancelling import cancellation, change_partition
@@ -22,9 +21,6 @@ from ottla.model.errors import InvalidRequestError
 from ottla.model.ids import TopicPartition
 from ottla.model.jobs import JOBS_PER_REQUEST_MAX
 from ottla.v1 import share_groups_pb2 as pb
-
-if TYPE_CHECKING:
-    from ottla.client.schemas.decoder import RecordDecoder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,18 +48,17 @@ class JobAdmin(ShareGroupAdmin):
         cursor: str | None = None,
         limit: int = 100,
         search: str = "",
-        decoder: RecordDecoder | None = None,
     ) -> JobPage:
         """Return a page of a queue's waiting, running, retrying, scheduled or dead jobs.
 
         Scheduled jobs are sorted by due time, and others by position. ``cursor`` is the
         :attr:`~JobPage.next_cursor` of the previous page. ``search`` selects jobs whose id, task,
         arguments, value, worker or error contains it, in any case; a page examines at most 2,000
-        jobs. The whole id of a scheduled job, or of its task, lists that job first. Values
-        that have a schema are searched as ``decoder`` shows them, or not at all.
+        jobs. The whole id of a scheduled job, or of its task, lists that job first. Keys and
+        values that have a schema are not searched.
         """
         return await job_lists.list_jobs(
-            self, name, state, cursor=cursor or "", limit=limit, search=JobSearch(search, decoder)
+            self, name, state, cursor=cursor or "", limit=limit, search=JobSearch(search)
         )
 
     async def describe_job(self, name: str, job_id: str) -> JobDescription | None:

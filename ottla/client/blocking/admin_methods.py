@@ -425,7 +425,8 @@ class AdminMethods(BlockingClient):
         Scheduled jobs are sorted by due time, and others by position. ``cursor`` is the
         :attr:`~JobPage.next_cursor` of the previous page. ``search`` selects jobs whose id, task,
         arguments, value, worker or error contains it, in any case; a page examines at most 2,000
-        jobs. The whole id of a scheduled job, or of its task, lists that job first.
+        jobs. The whole id of a scheduled job, or of its task, lists that job first. Keys and
+        values that have a schema are not searched.
         """
         return self._call(
             self._admin.list_jobs, name, state, cursor=cursor, limit=limit, search=search

@@ -5,7 +5,7 @@ from typing import Final, cast
 
 from starlette.responses import Response
 
-from ottla.client.admin.job_lists import JobDescription, JobPage, JobState
+from ottla.client.admin.job_lists import JobDescription, JobPage, JobSearch, JobState, list_jobs
 from ottla.client.admin.offset_sets import OffsetSet
 from ottla.client.admin.transactions import find_blocking
 from ottla.tools.console.job_changes import RESENT_MAX, topics_mark
@@ -51,16 +51,14 @@ async def jobs_page(page: Page) -> Response:
 async def _find(page: Page, name: str, state: JobState) -> JobPage:
     admin, pacer, deadline_s = await page.admin(), Pacer(), time.monotonic() + SEARCH_S
     jobs: list[JobDescription] = []
-    cursor, search = page.asked("after") or None, page.asked("find")
-    decoder = (await page.viewer()).decoder
+    cursor: str | None = page.asked("after")
+    search = JobSearch(page.asked("find"), (await page.viewer()).decoder)
     while True:
-        began_s = time.process_time()
-        found = await admin.list_jobs(
-            name, state, cursor=cursor, limit=ROWS - len(jobs), search=search, decoder=decoder
-        )
+        began_s, room = time.process_time(), ROWS - len(jobs)
+        found = await list_jobs(admin, name, state, cursor=cursor or "", limit=room, search=search)
         jobs += found.jobs
         cursor = found.next_cursor
-        is_full = len(jobs) == ROWS or (jobs and not search)
+        is_full = len(jobs) == ROWS or (jobs and not search.text)
         if cursor is None or is_full or time.monotonic() > deadline_s:
             return JobPage(jobs=jobs, next_cursor=cursor)
         await pacer.worked(time.process_time() - began_s)

@@ -173,11 +173,7 @@ class Collector:
                 owner: own_values(entries) for owner, entries in (settings | of_groups).items()
             },
             groups=tuple(lag.group for lag, _ in groups),
-            rebalancing_ms={
-                lag.group.group_id: seen.rebalancing_ms
-                for lag, seen in groups
-                if seen.rebalancing_ms
-            },
+            rebalancing_ms=_rebalancing_ms(groups),
             missed={lag.group.group_id: lag.missed for lag, _ in groups if lag.missed},
             blocked={lag.group.group_id: lag.blocked for lag, _ in groups if lag.blocked},
             awaited={lag.group.group_id: lag.awaited for lag, _ in groups if lag.blocked},
@@ -408,6 +404,10 @@ async def _in_time[T](answer: Awaitable[T], timeout_s: float = ANSWER_TIMEOUT_S)
 
 def _successes[T](results: Mapping[str, Result[T]]) -> dict[str, T]:
     return {name: each for name, each in results.items() if not isinstance(each, OttlaError)}
+
+
+def _rebalancing_ms(groups: Sequence[tuple[GroupLag, Observation]]) -> dict[str, int]:
+    return {lag.group.group_id: seen.rebalancing_ms for lag, seen in groups if seen.rebalancing_ms}
 
 
 def _unread(lags: Sequence[GroupLag]) -> dict[str, Counter[str]]:

@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from ottla.client.admin.job_lists import JobSearch, list_jobs
 from ottla.client.schemas.decoder import RecordDecoder
 from ottla.common.schemas.model import Schema, SchemaType
 from tests.tools.console.test_schemas import encoded, offsets, produce, registry, site
@@ -70,5 +71,6 @@ async def test_list_download_and_jobs_have_the_records_of_a_scan(site, registry,
         assert sorted(offsets(await site.get(path, **asked))) == expected, asked
         assert [json.loads(line)["_offset"] for line in lines] == expected, asked
         if way == "find":
-            page = await site.admin.list_jobs(topic, "waiting", search=text, decoder=decoder)
+            search = JobSearch(text, decoder)
+            page = await list_jobs(site.admin, topic, "waiting", cursor="", limit=99, search=search)
             assert [int(job.id.rpartition(":")[2]) for job in page.jobs] == expected, asked
