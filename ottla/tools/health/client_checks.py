@@ -75,8 +75,7 @@ def check_backlogs(facts: Facts) -> Iterator[Finding]:
             problem=f"{problem}, but is making progress." if is_progressing else f"{problem}.",
             remedy="Add consumers if it does not catch up."
             if is_progressing
-            else "Check whether a consumer hangs. If it keeps failing on one record, "
-            "'ottla group skip' gets it past that record.",
+            else "Check whether a consumer hangs. If it keeps failing on one record, skip that.",
             group=name,
             command=about(name, "ottla group lag NAME"),
         )

@@ -305,7 +305,7 @@ async def test_a_message_for_a_call_that_has_ended_is_still_taken_from_grpc() ->
 
 
 async def test_an_announcement_beyond_the_memory_names_the_limit() -> None:
-    reception = Admission(BrokerMemory(MemoryBudget(100 * MIB))).reception(brings_records=True)
+    reception = Admission(BrokerMemory(MemoryBudget(320 * MIB))).reception(brings_records=True)
 
     with pytest.raises(MessageTooLargeError, match=f"at most {20 * MIB}"):
         await reception.announce(21 * MIB)
@@ -324,7 +324,7 @@ async def test_a_compressed_request_waits_for_the_memory_of_its_content() -> Non
 
 
 async def test_a_request_that_expands_beyond_the_limit_names_it() -> None:
-    reception = Admission(BrokerMemory(MemoryBudget(5 * MIB))).reception(brings_records=True)
+    reception = Admission(BrokerMemory(MemoryBudget(16 * MIB))).reception(brings_records=True)
 
     with pytest.raises(MessageTooLargeError, match=f"send at most {MIB}"):
         await reception.inflate(gzip.compress(bytes(2 * MIB)))

@@ -8,7 +8,7 @@ import pytest
 from ottla.client.blocking import Admin
 from ottla.common.config.topic_settings import MAX_TOPIC_BYTES, TOPIC_SETTINGS
 from ottla.controller.erasures import reached_topics
-from ottla.controller.requests import AlterGroupConfigs, ConfigChanges
+from ottla.controller.requests import AlterGroupConfigs, ConfigChanges, CreateAcls
 from ottla.model.administration import ConfigChange, ConfigOperation
 from ottla.model.errors import OttlaError
 from ottla.model.image import ClusterImage
@@ -19,6 +19,7 @@ from tests.checks.upgrade.release import LATEST
 from tests.checks.upgrade.samples import Sample, archive_settings, releases_with
 from tests.checks.upgrade.versions import NEW
 from tests.controller.metadata import Metadata
+from tests.controller.test_access import READ
 from tests.integration.advice.conftest import user  # noqa: F401 -- a fixture
 from tests.support.polling import wait_until
 
@@ -46,6 +47,12 @@ def rejection_of_held_topics():
     return str(result.error)
 
 
+def rejection_of_a_network():
+    rule = READ._replace(host="10.0.0.0/8")
+    (result,) = Metadata(of_first_version=True).submit(CreateAcls(acls=(rule,)))
+    return str(result.error)
+
+
 def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F811
     cluster = sample.cluster(old)
     cluster.settings |= archive_settings(sample.folder)
@@ -68,6 +75,9 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         assert command == user.copy(
             "controller/group_configs.py", "cluster finish-upgrade", blocked
         )
+
+        blocked = rejection_of_a_network()
+        assert command == user.copy("controller/access.py", "cluster finish-upgrade", blocked)
 
         with user.resolving(
             "tools/health/cluster_checks.py:check_versions",

@@ -8,9 +8,10 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
-from ottla.client.blocking import Admin, Consumer
+from ottla.client.blocking import Admin, Consumer, Producer
 from ottla.common.wire.api_keys import ApiKey
 from ottla.common.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from ottla.model.errors import ClusterAuthorizationError
 from ottla.testing.broker_process import BrokerProcess
 from tests.integration.advice.user import eventually, page
 from tests.support.commands import OTTLA
@@ -24,6 +25,7 @@ SETTINGS = (
     "offsets.topic.num.partitions=1",
     "transaction.state.log.num.partitions=1",
 )
+_MANAGER = ("--set", "super.users=User:ANONYMOUS")
 
 
 def new_broker():
@@ -85,7 +87,7 @@ def test_empty_console_is_filled_by_its_suggestions(user):
         user.follow("tools/console/templates/access.html", "user add", access, NAME="carol")
         user.follow(
             "tools/console/templates/access.html",
-            "acl add --topic",
+            "acl grant --consume",
             access,
             USER="carol",
             NAME="web",
@@ -187,6 +189,51 @@ def test_denied_access_is_allowed(user, address):
     user.set_variable("OTTLA_NEW_PASSWORD", "secret")
     user.follow("model/unmatchable.py", "user add", noted, "bob")
     assert "note" not in user.run("acl", "add", "bob", "write", "--topic", "private")
+
+
+def test_writer_without_any_right_is_granted_its_topic(user):
+    with BrokerProcess(arguments=["--set", "authorizer.enable=true", *_MANAGER]) as broker:
+        user.connect_to(broker.grpc_address)
+        user.set_variable("OTTLA_NEW_PASSWORD", "secret")
+        user.run("user", "add", "shop")
+        user.run("topic", "create", "sales")
+        user.run("acl", "grant", "shop", "--consume", "sales")
+
+        def send():
+            with Producer(broker.grpc_address, username="shop", password="secret") as producer:
+                producer.send_and_wait("sales", b"sold")
+
+        with pytest.raises(ClusterAuthorizationError) as denied:
+            send()
+        text = str(denied.value)
+        user.follow(
+            "cluster/serving/access/authorizer.py",
+            "acl grant --produce",
+            text,
+            USER="shop",
+            TOPIC="sales",
+        )
+        send()
+
+
+def test_older_records_that_emptying_keeps_are_erased(user, address):
+    with Producer(address) as producer:
+        producer.send("late", b"recent", partition=0)
+        producer.send("late", b"old", partition=0, timestamp_ms=1)
+
+    kept = user.run("topic", "empty", "late", "--before", "1d", "--yes")
+    user.follow("client/admin/emptying.py", "erase", kept, "late", "--until", "1d", "--yes")
+
+    assert "older" not in user.run("topic", "empty", "late", "--before", "1d", "--yes")
+
+
+def test_skip_in_another_partition_leads_to_those_of_the_group(user, address):
+    user.run("topic", "create", "stuck")
+    user.run("group", "reset-offsets", "stuck", "--topic", "stuck", "--to-earliest", "--yes")
+
+    wrong = user.run("group", "skip", "stuck", "stuk:0:7", status=1)
+
+    assert "stuck" in user.follow("client/admin/skipping.py", "group lag", wrong, "stuck")
 
 
 def test_denied_deletion_by_topic_id_is_allowed(user, address, shared):
