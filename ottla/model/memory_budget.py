@@ -144,11 +144,6 @@ class MemoryBudget(Struct, frozen=True):
         return min(2 * MIB, self.limit_bytes // 2048)
 
     @property
-    def text_bytes(self) -> int:
-        """The text in one request. With a single emoji, Python stores four bytes per character."""
-        return self.limit_bytes // 16
-
-    @property
     def grpc_reads(self) -> int:
         """How many gRPC requests of unknown size can safely be received at the same time."""
         return max(1, self.limit_bytes // 16 // self.message_bytes)

@@ -1,8 +1,8 @@
-"""Counts the items and the text of a large request before protobuf parses it.
+"""Counts the items of a large request before protobuf parses it.
 
-An item of two bytes takes over a hundred once it is parsed, and Python may store a character in
-four. So a request that fits into memory as bytes may not fit as a message. This walks its encoding
-without building anything, and stops at the first limit. Small requests are parsed without it.
+An item of two bytes takes over a hundred once it is parsed, so a request that fits into memory as
+bytes may not fit as a message. This walks its encoding without building anything, and stops at the
+first limit. Small requests are parsed without it.
 """
 
 import asyncio
@@ -69,7 +69,6 @@ class _Field(NamedTuple):
     items_max: int
     """0 unless it is a list."""
     error: type[OttlaError]
-    is_text: bool
     is_number: bool
     shape: Shape | None
 
@@ -79,7 +78,7 @@ class _Field(NamedTuple):
 
 
 Shape = Mapping[int, _Field]
-"""The lists, texts and messages of a message, by field number."""
+"""The lists and messages of a message, by field number."""
 
 
 @cache
@@ -95,13 +94,12 @@ def _shape(message: Descriptor, *, is_publish: bool) -> Shape:
         items_max, error = _LISTS.get(field.full_name, (LIST_ITEMS_MAX, InvalidRequestError))
         if is_publish:
             items_max, error = _LISTS_OF_PUBLISH.get(field.name, (items_max, error))
-        inner, is_text = field.message_type, field.type == FieldDescriptor.TYPE_STRING
-        if (is_list := field.is_repeated) or is_text or inner is not None:
+        inner = field.message_type
+        if (is_list := field.is_repeated) or inner is not None:
             shape[field.number] = _Field(
                 field.name,
                 items_max if is_list else 0,
                 error,
-                is_text,
                 field.type not in _ITEM_TYPES,
                 None if inner is None else _shape(inner, is_publish=is_publish),
             )
@@ -133,7 +131,6 @@ class _Walk:
         self._budget = budget
         self._fields_left = fields_max
         self._items = 0
-        self._text_bytes = 0
 
     def run(self, shape: Shape) -> int:
         try:
@@ -146,9 +143,9 @@ class _Walk:
 
     def _large_message(self, shape: Shape, start: int, end: int) -> None:
         """A list that is too long is found soonest without looking into its items."""
-        before = self._items, self._text_bytes
+        before = self._items
         self._message(shape, start, end, descends=False)
-        self._items, self._text_bytes = before
+        self._items = before
         self._message(shape, start, end, descends=True)
 
     def _message(self, shape: Shape, position: int, end: int, *, descends: bool) -> None:
@@ -167,8 +164,8 @@ class _Walk:
             if position > end:
                 raise IndexError(position)
             field = shape.get(number := tag >> 3)
-            if field is not None and is_delimited:
-                self._content(field, start, position, descends=descends)
+            if descends and is_delimited and field is not None and field.shape is not None:
+                self._inner_message(field.shape, start, position)
             if field is None or not field.items_max:
                 if (others := others + 1) > _OTHER_FIELDS_MAX:
                     raise InvalidRequestError(
@@ -184,26 +181,21 @@ class _Walk:
                     field, tag, range(position, end), count, descends=descends
                 )
 
-    def _content(self, field: _Field, start: int, end: int, *, descends: bool) -> None:
-        if field.is_text:
-            self._add_text(end - start)
-        elif descends and field.shape is not None:
-            if end - start > _LARGE_BYTES:
-                self._large_message(field.shape, start, end)
-            else:
-                self._message(field.shape, start, end, descends=True)
+    def _inner_message(self, shape: Shape, start: int, end: int) -> None:
+        if end - start > _LARGE_BYTES:
+            self._large_message(shape, start, end)
+        else:
+            self._message(shape, start, end, descends=True)
 
     def _runs(
         self, field: _Field, tag: int, rest: range, count: int, *, descends: bool
     ) -> tuple[int, int]:
-        """Count the short items that follow, as text; return the position and count after them."""
+        """Count the short items that follow; return the position and count after them."""
         position = rest.start
         if field.is_number or tag >= _SHORT_BYTES or (descends and field.has_lists):
             return position, count
         while run := _run_of(tag).match(self._view, position, rest.stop):
             count = self._counted(field, count, _RUN_ITEMS)
-            if descends:
-                self._add_text(run.end() - position)
             position = run.end()
         return position, count
 
@@ -215,19 +207,12 @@ class _Walk:
             )
         self._items += count
         if self._items > self._budget.grpc_items:
-            raise self._too_large(f"{self._budget.grpc_items} records, headers and other items")
+            raise MessageTooLargeError(
+                f"the request has more than {self._budget.grpc_items} records, headers and other "
+                f"items, the limit of a broker with {self._budget.limit_bytes} bytes of memory; "
+                "send less at a time"
+            )
         return before + count
-
-    def _add_text(self, size_bytes: int) -> None:
-        self._text_bytes += size_bytes
-        if self._text_bytes > self._budget.text_bytes:
-            raise self._too_large(f"{self._budget.text_bytes} bytes of names and other text")
-
-    def _too_large(self, limit: str) -> MessageTooLargeError:
-        return MessageTooLargeError(
-            f"the request has more than {limit}, the limit of a broker with "
-            f"{self._budget.limit_bytes} bytes of memory; send less at a time"
-        )
 
 
 @cache

@@ -23,13 +23,16 @@ from ottla.cluster.api.access import AccessService
 from ottla.cluster.api.publish import Publication, PublishService, RecordToPublish
 from ottla.common.runtime.broker_memory import BrokerMemory
 from ottla.model.acls import Operation, Resource, ResourceType
-from ottla.model.errors import MessageTooLargeError, ThrottlingQuotaExceededError
+from ottla.model.errors import ThrottlingQuotaExceededError
 from ottla.model.limits import ORDINARY_REQUEST_BYTES
 
 if TYPE_CHECKING:
     from ottla.broker.http.api.converting import Converting
 
 NDJSON: Final = "application/x-ndjson"
+
+_WIDE_TEXT_COPIES: Final = 10
+"""With a single emoji, Python needs four bytes per character to decode text, and to encode it."""
 
 _LINES: Final = (NDJSON, "application/ndjson", "application/jsonl")
 _FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
@@ -96,14 +99,8 @@ class Publishing:
         query = decode_query(request.raw_query, PublishQuery)
         await value_check(request, self._service, topic, may_create=True, is_stored=False)
         body = await request.read_json(self._body_bytes_max)
-        budget = self._memory.budget
-        if len(body) > budget.text_bytes and (not body.isascii() or b"\\u" in body):
-            raise MessageTooLargeError(
-                f"the batch has {len(body)} bytes, but a broker with {budget.limit_bytes} bytes of "
-                f"memory accepts at most {budget.text_bytes} unless they are ASCII; send less at a "
-                "time, or use value_base64"
-            )
-        self._check_memory(body, copies=2)
+        is_ascii = body.isascii() and b"\\u" not in body
+        self._check_memory(body, copies=2 if is_ascii else _WIDE_TEXT_COPIES)
         records = batch_records(body, query.parts_with_schema)
         await self._append(request, topic, await self._encoded(topic, body, records, query), query)
 
