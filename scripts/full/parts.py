@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-FIRST_SEED: Final = 61_540_684
+FIRST_SEED: Final = 49_851_492
 """Drawn anew for each release. It stays until then, so that a fix is tested by the seed that found
 the fault, and the host repeats what has passed locally. Nightly runs use other seeds."""
 
