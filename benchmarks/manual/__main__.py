@@ -2,7 +2,7 @@
 
 make bench-manual                   # all that lacks a reliable figure of this commit and machine
 make bench-manual ONLY=writes       # the same, but only within this piece
-make bench-manual PIECES=3          # only the next three pieces; the first three fill the README
+make bench-manual PIECES=4          # only the next four pieces; the first four fill the README
 make bench-manual PIECES=0 DOCS=1   # write the finished tables of docs/benchmarks.md and README.md
 
 Measuring needs a clean checkout, and a changed README is a change, so write the pages last.

@@ -28,7 +28,7 @@ class Piece(msgspec.Struct, frozen=True):
 
 
 PIECES: Final = {
-    # The first three measure the README's table.
+    # The first four measure the README's table.
     "hosts": Piece(
         ["degraded", "zones"],
         "--faults disk-100ms,link-200ms --clients kafka --duration 25 --rounds 1 --warm 130",
@@ -38,6 +38,7 @@ PIECES: Final = {
         ["waiting", "lone", "publish", "light", "tasks", "three", "queues", "failover"],
         "--workers 16 --warm 180",
     ),
+    "clients": Piece(["python-bulk", "python-backlog", "grpc-bulk", "grpc-backlog"], "--warm 120"),
     "secured": Piece(["secured-waiting", "secured-lone"], "--warm 180"),
     "neighbours": Piece(
         ["neighbours"],

@@ -42,6 +42,13 @@ def _alone(cluster: Cluster) -> Row:
     return Row(f"**{cluster.value}**", "neighbours", cluster.value, without=[_OWN_RATE])
 
 
+_IN_BULK: Final = (
+    _row("Bulk writes from Python, records/s", "python-bulk", "records/s"),
+    _row("Reading a backlog in Python, records/s", "python-backlog", "records/s"),
+    _row("Bulk writes by gRPC's `Publish`, records/s", "grpc-bulk", "records/s"),
+    _row("Reading a backlog by gRPC's `Subscribe`, records/s", "grpc-backlog", "records/s"),
+)
+
 README: Final = Table(
     "performance",
     _BESIDE_KAFKA,
@@ -52,6 +59,7 @@ README: Final = Table(
         _row("64 gRPC clients that wait for every `Publish`, records/s", "publish", "records/s"),
         _row("64 waiting Python tasks, `ottla.client` over gRPC, records/s", "tasks", "records/s"),
         _bulk("Bulk writes in large batches, MB/s", figure="MB/s"),
+        *_IN_BULK,
         _slow_disk("Slowest write when one broker's disk becomes slow, ms", figure="slowest"),
         Row("Pause of writes after a leader is killed, s", "failover", "failover", "s", [_SYNCED]),
         Row("Memory of an idle broker, MB", "start", "idle", "MB", [_SYNCED]),
@@ -122,6 +130,7 @@ MANUAL: Final = (
             Row("records of 100 bytes, MB/s", "three", "three produce 100", "MB/s"),
         ),
     ),
+    Table("clients-in-bulk", _BESIDE_KAFKA, _IN_BULK),
     Table(
         "queues",
         (_OTTLA, *_PEERS),

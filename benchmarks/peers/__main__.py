@@ -46,7 +46,7 @@ from compat.verdict import NotAvailableError, SetupFailedError, conclude, status
 KINDS: Final = {"ottla": Ottla, "kafka": ApacheKafka, "nats": JetStream, "limit": BareBrokers}
 
 _PART_OF: Final = {
-    **dict.fromkeys(ordinary.WORKS, page.ORDINARY),
+    **dict.fromkeys(GROUPS["ordinary"], page.ORDINARY),
     **dict.fromkeys(ordinary.SECURED_WORKS, page.SECURED),
     "curve": page.CURVE,
     "wide": page.WIDE,

@@ -80,19 +80,23 @@ def warm_topics(
     """Give a topic on each system, after a warm-up on it. Rounds keep it, and so its leaders."""
     loads = {}
     with ExitStack() as topics:
-        first_warm_up = franz_go(bench, _WARM_UP)
         systems = bench.systems(brokers, of=KafkaProtocolSystem, **options)
         for system in with_variants(systems) if has_variants else systems:
             with bench.attempt(system.name):
-                if bench.warm_up_max_s and system not in bench.warmed and not system.is_variant:
-                    with system.topic(PARTITIONS) as load:
-                        work = partial(rate_of, first_warm_up, system, load)
-                        bench.warm_up(system, work, _FIRST_WARM_UP_PART)
-                    bench.warmed.add(system)
+                warm_up_once(bench, system)
                 load = topics.enter_context(system.topic(partitions))
                 bench.warm_up(system, partial(rate_of, warm_up, system, load), WORK_WARM_UP_PART)
                 loads[system] = load
         yield loads
+
+
+def warm_up_once(bench: Bench, system: System) -> None:
+    """Give a system its long warm-up, unless it has had it."""
+    if bench.warm_up_max_s and system not in bench.warmed and not system.is_variant:
+        with system.topic(PARTITIONS) as load:
+            work = partial(rate_of, franz_go(bench, _WARM_UP), system, load)
+            bench.warm_up(system, work, _FIRST_WARM_UP_PART)
+        bench.warmed.add(system)
 
 
 def wide(bench: Bench) -> None:

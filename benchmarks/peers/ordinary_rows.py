@@ -22,6 +22,10 @@ _THROUGHPUT: Final = ("records/s", *_LATENCY)
 _PACED: Final = ("records/s", "p50", "p99", "end-to-end p50", "end-to-end p99", "brokers us")
 _LIGHT: Final = (*_PACED, "cores %")
 _PYTHON: Final = (*_THROUGHPUT, "client us")
+_IN_BULK: Final = ("records/s", "brokers us")
+_BULK: Final = "4 clients that each wait for 1,000 records"
+_BACKLOG: Final = "1 client connects and reads 100,000 records"
+_PYTHON_CLIENTS: Final = "`ottla.client` on Ottla, confluent-kafka on Kafka"
 _JAVA: Final = "Java's `ProducerPerformance` with its defaults, 1 KB, no keys"
 _TASKS: Final = "64 waiting tasks in one process: `ottla.client` on Ottla, aiokafka on Kafka"
 _PUBLISH: Final = "64 waiting clients, mixed sizes: gRPC's `Publish` on Ottla, franz-go on Kafka"
@@ -83,6 +87,10 @@ ORDINARY: Final[Sections] = {
         "transaction",
     ),
     **_section("A group member commits one offset", "commit", _LATENCY, "commit"),
+    **_section(f"{_BULK}: {_PYTHON_CLIENTS}", "python-bulk", _IN_BULK),
+    **_section(f"{_BACKLOG}: {_PYTHON_CLIENTS}", "python-backlog", _IN_BULK),
+    **_section(f"{_BULK}: `Publish` on Ottla, franz-go on Kafka", "grpc-bulk", _IN_BULK),
+    **_section(f"{_BACKLOG}: `Subscribe` on Ottla, franz-go on Kafka", "grpc-backlog", _IN_BULK),
 }
 SECURED: Final[Sections] = {
     **_section("1 client, one record at a time", "secured-lone", _LATENCY),

@@ -10,6 +10,7 @@ from benchmarks.peers import (
     brokers,
     curve,
     failover,
+    in_bulk,
     latency,
     ordinary,
     queues,
@@ -23,6 +24,7 @@ ON_HOSTS: Final = {"degraded": degraded.measure, **distance.SCENARIOS}
 request."""
 SCENARIOS: Final = {
     **ordinary.WORKS,
+    **in_bulk.WORKS,
     **ordinary.SECURED_WORKS,
     "curve": curve.measure,
     "wide": ordinary.wide,
@@ -42,7 +44,7 @@ SCENARIOS: Final = {
     **ON_HOSTS,
 }
 GROUPS: Final = {
-    "ordinary": list(ordinary.WORKS),
+    "ordinary": [*ordinary.WORKS, *in_bulk.WORKS],
     "secured": list(ordinary.SECURED_WORKS),
     "distance": list(distance.SCENARIOS),
     "bulk": ["secure", "authorization", "one", "three", "latency", "failover", "start"],

@@ -161,10 +161,10 @@ def test_pieces_measure_exactly_the_scenarios_of_the_tables():
     assert sorted(measured_scenarios) == sorted({r.scenario for t in MANUAL for r in t.rows})
 
 
-def test_first_three_pieces_fill_the_readme():
+def test_first_four_pieces_fill_the_readme():
     needed = pieces.by_piece({row.scenario for row in README.rows})
 
-    assert list(needed) == list(pieces.PIECES)[:3]
+    assert list(needed) == list(pieces.PIECES)[:4]
 
 
 def test_no_published_figure_is_unreliable():
