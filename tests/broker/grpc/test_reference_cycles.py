@@ -17,6 +17,7 @@ from tests.broker.grpc.test_subscribe import SETTINGS, publish, subscribe, value
 from tests.broker.kafka.network.servers import Client
 from tests.support.polling import until
 
+LISTENERS = {"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"}
 KINDS = (Partition, BaseSubscription, Replay, Reception, KafkaConnection)
 
 
@@ -28,7 +29,7 @@ def census():
 
 @pytest.fixture
 async def broker():
-    running = await RunningBroker(**SETTINGS).start()
+    running = await RunningBroker(**SETTINGS | LISTENERS).start()
     gc.disable()
     yield running
     gc.enable()
@@ -42,9 +43,10 @@ async def come_and_go(broker):
     assert await values(streams[0], 1) == [b"one"]
     for stream in streams:
         stream.cancel()
-    client = Client(*await asyncio.open_connection(*broker.broker.addresses.kafka["PLAINTEXT"]))
-    await client.versions()
-    client.writer.close()
+    for address in broker.broker.addresses.kafka.values():
+        client = Client(*await asyncio.open_connection(*address))
+        await client.versions()
+        client.writer.close()
     await broker.topics.DeleteTopics(topics_pb2.DeleteTopicsRequest(names=["web"]))
 
 

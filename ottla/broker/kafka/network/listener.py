@@ -23,6 +23,7 @@ from ottla.common.runtime.accepting import first_byte
 from ottla.common.runtime.listening import bind, places_of
 from ottla.common.runtime.logging import Event, Severity, emit
 from ottla.common.runtime.pending_logins import Close, PendingLogins, task_closer
+from ottla.common.runtime.weak_calls import weakly
 from ottla.common.security.handshake import wait_to_shake_hands, why_no_handshake
 from ottla.common.security.identity import ANONYMOUS
 from ottla.common.security.tls import report_handshake
@@ -149,13 +150,10 @@ class Listener:
     async def _serve(self, accepted: socket.socket, client: Address, number: int) -> None:
         """Hand an accepted connection to its protocol, after a handshake if there is one."""
         made: KafkaConnection | None = None
-        cancel = task_closer()
+        disconnect = task_closer()
 
         def close() -> None:
-            if made is None:
-                cancel()
-            else:
-                made.abort()
+            disconnect()
 
         def release(_: object = None) -> None:
             self._logins.release(close)
@@ -186,6 +184,7 @@ class Listener:
                 lambda: protocol, accepted, ssl=context, **timeouts
             )
             made = protocol  # With TLS, uvloop returns a protocol of its own.
+            disconnect = weakly(made, KafkaConnection.abort)  # Its session refers to `release`.
             if context is not None:
                 report_handshake(context, transport)
         except OSError as error:  # including TLS errors and timeouts
