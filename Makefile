@@ -296,6 +296,10 @@ soak: $(BENCH)       ## all features on three secured brokers; memory, descripto
 	@$(PY) -m compat.system_packages faketime || [ $$? = 77 ]
 	@$(PY) -m tests.checks.soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(QUICK),--quick)
 
+.PHONY: visitors
+visitors: $(READY)   ## one broker's memory must level off while clients, users and topics come and go; takes an hour
+	@$(PY) -m tests.checks.soak.visitors
+
 .PHONY: linearizability
 linearizability: $(READY) ## histories of keys on three brokers under faults, judged by Porcupine; needs Go; HISTORIES=10 SEED=1 FAULT=ignored-tail
 	@$(PY) -m tests.checks.chaos.keys $(if $(HISTORIES),--histories $(HISTORIES)) $(if $(SEED),--seed $(SEED)) $(if $(FAULT),--fault $(FAULT))

@@ -124,6 +124,7 @@ NIGHTLY: Final = (
     Part("librdkafka-consumer", 13, "make compat ONLY=librdkafka-consumer"),
     Part("librdkafka-share", 20, "make compat ONLY=librdkafka-share"),
     Part("compat-large", 15, "make compat ONLY=flink,spark,storm,samza,otelcol"),
+    Part("visitors", 62, "make visitors"),
     Part("soak", 135, "make soak", is_timed=True),
 )
 

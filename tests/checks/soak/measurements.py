@@ -75,9 +75,9 @@ def memory_mb(pid: int) -> float:
     return _total(anonymous_mb, [pid])
 
 
-def judge(series: Series, minutes: float) -> int:
+def judge(series: Series, minutes: float, *, minutes_min: int = JUDGED_MINUTES_MIN) -> int:
     """Print the peaks, and return the exit status."""
-    is_short = minutes < JUDGED_MINUTES_MIN
+    is_short = minutes < minutes_min
     has_failed = not series
     print(f"{'peak of':<44}{'middle third':>13}{'last third':>12}{'tolerance':>11}")
     for (kind, name), points in sorted(series.items()):
@@ -90,7 +90,7 @@ def judge(series: Series, minutes: float) -> int:
         verdict = "" if is_short else "  level" if is_level else "  NOT LEVEL"
         print(f"{f'{kind.name}, {name}':<44}{figures:>25}{kind.tolerance:11}{verdict}")
     if is_short:
-        reason = f"the check of growth needs at least {JUDGED_MINUTES_MIN} minutes, not {minutes:g}"
+        reason = f"the check of growth needs at least {minutes_min} minutes, not {minutes:g}"
         return conclude(has_failed=False, not_run=[reason])
     return conclude(has_failed=has_failed)
 

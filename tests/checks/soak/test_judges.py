@@ -10,10 +10,12 @@ import pytest
 
 from compat.verdict import NOT_RUN_STATUS
 from ottla.testing.cluster_processes import ClusterProcesses
+from tests.checks.soak import visitors
 from tests.checks.soak.ledger import ABORTED, OUTSTANDING_MAX, Ledger, SoakError
 from tests.checks.soak.measurements import DISK, MEMORY, MIRROR, STEADY, judge, measure
 from tests.checks.soak.mirroring import MirroredLedger
 from tests.checks.soak.run import FEATURES, require_progress
+from tests.checks.soak.small_bounds import copy_with_small_bounds
 
 
 @pytest.fixture
@@ -117,6 +119,20 @@ def test_growing_measurement_fails(name):
 @pytest.mark.parametrize("of", [(DISK, "broker 1"), (MEMORY, MIRROR)], ids=["disk", "mirror"])
 def test_disk_of_a_restarting_broker_and_memory_of_the_mirror_are_judged(of):
     assert status(GROWING["6 MB per hour"], of=of) == 1
+
+
+def test_visitors_notice_a_fifth_of_a_kilobyte_per_visit():
+    visits_per_minute = 60 / visitors.VISIT_INTERVAL_S
+    points = [(tick / 6, 70 + tick / 6 * visits_per_minute * 200e-6) for tick in range(6 * 60)]
+
+    assert judge({(visitors.JUDGED[MEMORY], STEADY): points}, 60, minutes_min=60) == 1
+
+
+def test_copy_with_small_bounds_has_them(tmp_path):
+    copy_with_small_bounds(tmp_path)
+
+    source = (tmp_path / "ottla/model/deleted_topics.py").read_text()
+    assert "\nDELETED_TOPICS_MAX: Final = 1000\n" in source
 
 
 def test_short_run_is_not_a_pass(capsys):
