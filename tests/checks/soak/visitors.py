@@ -5,9 +5,9 @@
 This is the soak test with only its visits (visits.py), on one secured broker. They come so fast,
 and the broker's bounds are so small (small_bounds.py), that all caches are full after the first
 third of an hour. The peak of the last third may then exceed that of the middle third by 0.5 MB,
-which is 170 bytes per visit. With the product's own bounds (--own-bounds), it grows by more.
+which is 170 bytes per visit.
 
-It needs a third of a core, so it can run beside other work. Its samples are in build/visitors.
+It needs half a core, so it can run beside other work. Its samples are in build/visitors.
 """
 
 import argparse
@@ -74,14 +74,12 @@ def main() -> int:
         prog="python -m tests.checks.soak.visitors", description=__doc__
     )
     parser.add_argument("--minutes", type=int, default=MINUTES)
-    parser.add_argument("--own-bounds", action="store_true", help="do not make the bounds small")
-    asked = parser.parse_args()
+    minutes = parser.parse_args().minutes
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     data = OUTPUT / "data"
     shutil.rmtree(OUTPUT, ignore_errors=True)
     data.mkdir(parents=True)
-    if not asked.own_bounds:
-        copy_with_small_bounds(OUTPUT / "source")
+    copy_with_small_bounds(OUTPUT / "source")
     cluster = ClusterProcesses(
         size=1,
         data_directory=data,
@@ -91,8 +89,8 @@ def main() -> int:
         start_timeout_s=180,
     )
     with cluster, (OUTPUT / "samples.csv").open("w") as samples:
-        series = asyncio.run(run(cluster, asked.minutes, samples))
-    return judge(series, asked.minutes, minutes_min=MINUTES)
+        series = asyncio.run(run(cluster, minutes, samples))
+    return judge(series, minutes, minutes_min=MINUTES)
 
 
 if __name__ == "__main__":
