@@ -45,8 +45,8 @@ class Administrator:
         self.site.interrupt(self.script(*commands), when=when)
         return self.type_in(*commands)
 
-    def connect_applications(self):
-        self.type_in(*lines("Connect applications"), OTTLA_NEW_PASSWORD=PASSWORD)
+    def connect_applications(self, *commands):
+        self.type_in(*commands or lines("Connect applications"), OTTLA_NEW_PASSWORD=PASSWORD)
         self.applications.start(self.profile()["bootstrap_servers"])
 
     def ask(self, command):

@@ -32,6 +32,12 @@ ssh a.example sudo ottla server install --new < {PLAN}/a.example.join
 ssh b.example sudo ottla server install < {PLAN}/b.example.join
 ssh c.example sudo ottla server install < {PLAN}/c.example.join
 """
+CONNECT = (
+    "export OTTLA_PROFILE=prod",
+    "ottla topic create orders --partitions 6",
+    "ottla user add shop",
+    "ottla acl add shop write --topic orders",
+)
 BACKUPS = """
 sudo install -m 600 /dev/null /etc/ottla/backup.env
 sudo tee /etc/ottla/backup.env > /dev/null <<EOF
@@ -61,7 +67,7 @@ def test_release_runs_with_applications_and_backups(admin, bucket):
     admin.site.add(A, B, C)
 
     admin.type_in(INSTALL)
-    admin.connect_applications()
+    admin.connect_applications(*CONNECT)
     password = admin.profile()["password"]
     admin.site.type_on(B, BACKUPS, LOCATION=bucket.url(), PASSWORD=password)
 
