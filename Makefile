@@ -269,7 +269,7 @@ task-results: $(COMPARISON) $(FRAMEWORKS) ## generated workflows of Celery and t
 	@PYTHONSAFEPATH=1 PYTHONPATH="$(abspath $(or $(BASE),.)):$(CURDIR)" $(PY) -m tests.checks.task_results \
 	  $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--workflows $(COUNT)) $(if $(ONLY),--only $(ONLY)) $(if $(RUNS),--runs $(RUNS))
 
-upgrade: $(STREAMS)  ## the stored data of every release; rolling upgrades and programs of the latest one; ONLY=0.3.0
+upgrade: $(STREAMS)  ## the stored data of every release; rolling upgrades and programs of the latest one; ONLY=0.3.0 or ONLY=rolling
 	@$(PYTEST) -n 2 --dist loadgroup --slowest 20 -m upgrade tests/checks/upgrade -k "$(ONLY)"
 
 browser: $(READY)    ## work with the console in Chromium, which it installs on Debian; CHROMIUM=PATH

@@ -69,11 +69,11 @@ class Version:
         )
 
     def start(self, program: str, *arguments: object) -> subprocess.Popen[str]:
-        """Start a program of :data:`STATES` that imports this version."""
+        """Start a program of :data:`STATES` that imports this version, and the tests' helpers."""
         return subprocess.Popen(
             [self.python, STATES / f"{program}.py", *map(str, arguments)],
             cwd=self.root,
-            env={**os.environ, "PYTHONPATH": str(self.root)},
+            env={**os.environ, "PYTHONPATH": f"{self.root}{os.pathsep}{ROOT}"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

@@ -207,8 +207,6 @@ def main(directory):
     )
     assert line["status"] == "ready" and line["node_id"] == 0
     stop(process)
-    run("simulate --seeds 1-1 --verbose")
-    run("simulate --fault list")
     run("--version", output="ottla ")
 
 

@@ -28,6 +28,14 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorP
 import ottla
 
 ROOT = Path(ottla.__file__).parents[1]
+
+if (ROOT / "ottla" / "common").exists():
+    CONFIG, OF_BROKERS = "ottla.common.config", "ottla.common.config.brokers"
+    HTTP_API = "ottla.broker.http.api"
+else:  # 0.8.0
+    CONFIG = OF_BROKERS = "ottla.config"
+    HTTP_API = "ottla.http_api"
+
 PLAIN = bool | int | float | str | tuple | None
 
 MODULES = (
@@ -252,13 +260,13 @@ def environment_variables() -> list[str]:
 
 def setting_defaults() -> Iterator[tuple[str, str]]:
     tables = {
-        "broker": "brokers.settings:SETTINGS",
-        "topic": "topic_settings:TOPIC_SETTINGS",
-        "group": "brokers.group_settings:OF_ONE_GROUP",
-        "share group": "brokers.share_settings:OF_ONE_SHARE_GROUP",
+        "broker": f"{OF_BROKERS}.settings:SETTINGS",
+        "topic": f"{CONFIG}.topic_settings:TOPIC_SETTINGS",
+        "group": f"{OF_BROKERS}.group_settings:OF_ONE_GROUP",
+        "share group": f"{OF_BROKERS}.share_settings:OF_ONE_SHARE_GROUP",
     }
     for owner, table in tables.items():
-        for key, row in pkgutil.resolve_name(f"ottla.common.config.{table}").items():
+        for key, row in pkgutil.resolve_name(table).items():
             yield f"{owner} {key}", row.default
             if getattr(row, "dynamic", False):
                 yield f"{owner} {key} is dynamic", ""
@@ -291,8 +299,9 @@ def grpc_names() -> tuple[dict[str, str], dict[str, str]]:
 
 def http() -> Iterator[str]:
     """Name the routes, and the parameters and fields that the OpenAPI document describes."""
-    from ottla.broker.http.api import openapi, routes
-    from ottla.broker.http.api.registry import routes as registry
+    openapi, routes, registry = (
+        import_module(f"{HTTP_API}.{name}") for name in ("openapi", "routes", "registry.routes")
+    )
 
     def listed(routes_of: Any) -> Any:
         return routes_of(*(Mock() for _ in inspect.signature(routes_of).parameters))
@@ -350,9 +359,9 @@ def asked_of_a_broker() -> dict[str, Any]:
 
 def surface() -> dict[str, Any]:
     from ottla.cli.main import cli
-    from ottla.common.config.brokers.settings import SETTINGS, UNIT_ROWS
-    from ottla.common.config.topic_settings import INERT_SETTINGS, TOPIC_SETTINGS
 
+    brokers = import_module(f"{OF_BROKERS}.settings")
+    topics = import_module(f"{CONFIG}.topic_settings")
     others = [f"{module}:{name}" for module, names in OTHER_NAMES.items() for name in names.split()]
     methods, fields = grpc_names()
     return {
@@ -363,8 +372,8 @@ def surface() -> dict[str, Any]:
         "words of flags": sorted(set(choices(cli, "ottla"))),
         "flag defaults": dict(sorted(flag_defaults(cli, "ottla"))),
         "environment variables": environment_variables(),
-        "broker settings": sorted({*SETTINGS, *UNIT_ROWS}),
-        "topic settings": sorted([*TOPIC_SETTINGS, *INERT_SETTINGS]),
+        "broker settings": sorted({*brokers.SETTINGS, *brokers.UNIT_ROWS}),
+        "topic settings": sorted([*topics.TOPIC_SETTINGS, *topics.INERT_SETTINGS]),
         "setting defaults": dict(sorted(setting_defaults())),
         "grpc methods": dict(sorted(methods.items())),
         "grpc fields": dict(sorted(fields.items())),
