@@ -8,6 +8,7 @@ from ottla.client import Admin, Keys
 from ottla.client.admin.job_ends import EndReporter
 from ottla.client.admin.session import session_of
 from ottla.client.result_records import Ending, ResultAddress, ending_of
+from ottla.common.erasing.origins import Origin
 from tests.support.polling import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.faults]
@@ -20,7 +21,9 @@ async def test_result_of_a_cancelled_job_is_ended_after_an_outage(ottla_broker, 
         Admin(ottla_broker.grpc, **limits) as admin,
         EndReporter(session_of(admin)) as reporter,
     ):
-        await reporter.add("emails", b"", [address.header()], ending)
+        await reporter.add(
+            "emails", Origin(topic="emails", key=None), b"", [address.header()], ending
+        )
         ottla_broker.kill()
         flushing = asyncio.create_task(reporter.flush())
         await until(lambda: "ended tasks" in caplog.text, interval_s=0.05)
