@@ -38,7 +38,7 @@ PIECES: Final = {
         ["waiting", "lone", "publish", "light", "tasks", "three", "queues", "failover"],
         "--workers 16 --warm 180",
     ),
-    "clients": Piece(["python-bulk", "python-backlog", "grpc-bulk", "grpc-backlog"], "--warm 120"),
+    "clients": Piece(["python-bulk", "python-backlog", "grpc-bulk", "grpc-backlog"], "--warm 300"),
     "secured": Piece(["secured-waiting", "secured-lone"], "--warm 180"),
     "neighbours": Piece(
         ["neighbours"],
