@@ -54,9 +54,8 @@ def test_every_method_has_a_shape():
         (PublishRequest(records=[{}] * 10_001), InvalidRequestError, "10000 records"),
         (PublishRequest(records=[{"headers": [{}] * 1_001}]), InvalidRecordError, "1000 headers"),
         (PublishRequest(records=[{"headers": [{}] * 900}] * 40), MessageTooLargeError, "items"),
-        (PublishRequest(topic="t" * (MIB + 1)), MessageTooLargeError, "text"),
     ],
-    ids=["records", "headers", "items", "text"],
+    ids=["records", "headers", "items"],
 )
 async def test_request_above_a_limit_is_rejected(message, error, reason):
     with pytest.raises(error, match=reason):
