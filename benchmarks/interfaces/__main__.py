@@ -79,7 +79,9 @@ class _Turns:
             with self._attempt(name, entrant):
                 check = ExitStack()
                 measurement = workload.measure(sites[entrant.system], entrant.via)
-                running[entrant] = check.enter_context(measurement), check, []
+                one_round = check.enter_context(measurement)
+                sites[entrant.system].warm_up_for(one_round)
+                running[entrant] = one_round, check, []
         for number in range(self._rounds):
             due = [each for each in wanted if each in running and wanted[each] > number]
             for entrant in reversed(due) if number % 2 else due:

@@ -20,7 +20,7 @@ from benchmarks.load import logins, programs
 from benchmarks.load.programs import Figures
 from benchmarks.load.tool import BenchmarkError
 from benchmarks.peers import warmth
-from benchmarks.peers.bench import say
+from benchmarks.peers.bench import WORK_WARM_UP_PART, say
 from benchmarks.systems.apache_kafka import ApacheKafka
 from benchmarks.systems.kafka_protocol import KafkaProtocolSystem
 from benchmarks.systems.ottla_brokers import Ottla
@@ -85,6 +85,15 @@ class Site:
         before_s, figures = clocks_s(), one_round()
         compiling_s, all_s = map(operator.sub, clocks_s(), before_s, strict=False)
         return figures | {"compiling": compiling_s / all_s}
+
+    def warm_up_for(self, one_round: Callable[[], Figures]) -> None:
+        """Repeat a round until a JVM has compiled what this work needs, or time is over."""
+        if not isinstance(self.system, ApacheKafka):
+            return
+        end_s, shares = time.monotonic() + WORK_WARM_UP_PART * self.run.warm_up_s, []
+        with processes.compilers_first(self.system.pids):
+            while time.monotonic() < end_s and not warmth.is_warm([], shares):
+                shares.append(self.with_compiling(one_round)["compiling"])
 
     @contextmanager
     def topic(self, partitions: int = PARTITIONS) -> Iterator[str]:

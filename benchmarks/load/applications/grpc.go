@@ -37,7 +37,7 @@ func subscribePoller(ctx context.Context, address string) poller {
 	stream := openStream(ctx, address, "Subscribe")
 	request := withField(nil, 1, []byte(*topic))
 	if *via == "group" {
-		request = withField(request, 2, []byte(rand.Text()))
+		request = withField(request, 2, []byte("load-"+rand.Text()))
 	}
 	check(stream.SendMsg(request), "subscribe")
 	return func(_ context.Context, receive func(*input)) {
