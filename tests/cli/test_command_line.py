@@ -148,6 +148,17 @@ def test_listing_the_commands_imports_none_of_them() -> None:
     assert done.stderr == b""
 
 
+def test_consume_starts_without_the_administrative_client() -> None:
+    script = (
+        "import sys, ottla.cli.records.consume_run;"
+        "assert 'ottla.client.admin.admin' not in sys.modules"
+    )
+
+    done = subprocess.run([sys.executable, "-c", script], check=False, capture_output=True)
+
+    assert done.stderr == b""
+
+
 @pytest.mark.slow
 def test_broker_imports_nothing_for_certificates_and_tokens_until_it_has_some() -> None:
     script = (

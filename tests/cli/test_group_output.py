@@ -12,6 +12,7 @@ from ottla.cli.group import run as group_work
 from ottla.cli.group.commands import group as group_command
 from ottla.cli.group.lag import group_rows, partition_rows
 from ottla.cli.group.reset_offsets import Shift, ToOffset, named, plan
+from ottla.cli.partitions_text import partitions_text
 from ottla.cli.records.consume import consume
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription
@@ -69,13 +70,13 @@ def group(*members: GroupMemberDescription) -> GroupDescription:
     ],
 )
 def test_partitions_that_follow_each_other_are_a_range(numbers: list[int], text: str) -> None:
-    assert group_work.partitions_text(TopicPartition("web", each) for each in numbers) == text
+    assert partitions_text(TopicPartition("web", each) for each in numbers) == text
 
 
 def test_partitions_of_several_topics_are_sorted() -> None:
     partitions = [TopicPartition("web", 1), TopicPartition("logs", 0), TopicPartition("web", 0)]
 
-    assert group_work.partitions_text(partitions) == "logs 0; web 0-1"
+    assert partitions_text(partitions) == "logs 0; web 0-1"
 
 
 def test_classic_member_of_a_consumer_group_is_marked() -> None:

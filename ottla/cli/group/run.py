@@ -1,7 +1,6 @@
 """Implements the ``ottla group`` commands other than ``lag`` and ``reset-offsets``."""
 
 import asyncio
-from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
@@ -13,6 +12,7 @@ from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.output import print_facts, print_json, print_table
+from ottla.cli.partitions_text import partitions_text
 from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.groups import GroupDescription, GroupMemberDescription, check_no_members
@@ -173,24 +173,6 @@ def remove_members(connection: Connection, name: str, instance_ids: Sequence[str
     with_admin(connection, call)
     for instance_id in wanted:
         print(f"removed member {instance_id} from group {name}")
-
-
-def partitions_text(partitions: Iterable[TopicPartition]) -> str:
-    """Return partitions as people read them: ``web 0-3,5; logs 0``."""
-    by_topic: dict[str, list[int]] = defaultdict(list)
-    for topic, number in sorted(partitions):
-        by_topic[topic].append(number)
-    return "; ".join(f"{topic} {_ranges(numbers)}" for topic, numbers in by_topic.items())
-
-
-def _ranges(numbers: Sequence[int]) -> str:
-    pieces: list[list[int]] = []
-    for number in numbers:
-        if pieces and pieces[-1][1] == number - 1:
-            pieces[-1][1] = number
-        else:
-            pieces.append([number, number])
-    return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in pieces)
 
 
 def _facts(group: GroupDescription) -> dict[str, object]:

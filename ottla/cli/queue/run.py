@@ -11,8 +11,8 @@ from ottla.cli.confirmation import confirm, confirm_stakes
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
 from ottla.cli.group import reset_offsets
-from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table, say
+from ottla.cli.partitions_text import partitions_text
 from ottla.cli.previewed_topics import PreviewedTopics
 from ottla.cli.unchanged import check_unchanged
 from ottla.client.admin import queue_state

@@ -21,8 +21,8 @@ from ottla.cli.arguments import AtOffset, AtTime, Beginning, End, StartingPoint
 from ottla.cli.client_loop import run_client
 from ottla.cli.connection import Connection
 from ottla.cli.failure import CommandError
-from ottla.cli.group.run import partitions_text
 from ottla.cli.output import say, write_output
+from ottla.cli.partitions_text import partitions_text
 from ottla.cli.records.decoding import Decoding
 from ottla.cli.records.format import Decodings, Writer
 from ottla.cli.records.output_table import OutputTable, output_table
@@ -30,8 +30,6 @@ from ottla.cli.records.pipe import OutputPipe
 from ottla.cli.records.printed import PrintedRecords
 from ottla.cli.records.unavailable import UnavailablePartitions
 from ottla.cli.status_line import Progress
-from ottla.client.admin.admin import Admin
-from ottla.client.admin.logs import CHANGE_RETRY_S, Logs
 from ottla.client.broken_paths import with_remedy
 from ottla.client.consumer.consumer import Consumer
 from ottla.client.consumer.rebalance_listener import RebalanceListener
@@ -244,6 +242,9 @@ class _Reader:
     async def _last_records(
         self, bounds: Mapping[TopicPartition, range], count: int, connection: Connection
     ) -> dict[TopicPartition, int]:
+        from ottla.client.admin.admin import Admin  # noqa: PLC0415 -- a fifth of the start
+        from ottla.client.admin.logs import CHANGE_RETRY_S, Logs  # noqa: PLC0415
+
         reading = self._reading
         async with Admin(connection.servers, **connection.options()) as admin:
             logs = await Logs.of(admin, [reading.topic], retry_s=CHANGE_RETRY_S)

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from ottla.cli.admin_call import failing_if_incomplete, with_admin
 from ottla.cli.confirmation import confirm_stakes
 from ottla.cli.connection import Connection
-from ottla.cli.group.run import partitions_text
 from ottla.cli.output import print_facts, print_json, print_table
+from ottla.cli.partitions_text import partitions_text
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.transactions import (
     OPEN_STATES,
