@@ -12,6 +12,6 @@ Read in this order:
 
 from ottla.common import compiled
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 compiled.install()

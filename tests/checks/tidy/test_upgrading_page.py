@@ -22,8 +22,8 @@ HISTORY = re.compile(
     re.IGNORECASE,
 )
 LINK_TO_UPGRADING = re.compile(r"\[[^\]]*\]\((?:docs/)?upgrading\.md[^)]*\)")
-# Figures name the release that was measured, at the end of a row's or a column's label.
-PROVENANCE = re.compile(r"Ottla \d+\.\d+\.\d+(?= \|)")
+# Figures name the release that was measured, in a caption or at the end of a table's label.
+PROVENANCE = re.compile(r"Ottla \d+\.\d+\.\d+(?= at commit | \|)")
 
 
 def history_in(text: str) -> list[str]:
@@ -57,6 +57,7 @@ def test_the_page_lists_every_level_that_brokers_serve_at_with_its_release() -> 
         ("Earlier releases have no secret.", ["Earlier releases"]),
         ("See [metadata levels](upgrading.md#metadata-levels).", []),
         ("| Celery on Ottla 0.4.0 | 945 |", []),
+        ("Ottla 0.4.0 at commit `fe819987`, beside Apache Kafka.", []),
         ("Connect to 10.0.1.0 with client 10.2.0.", []),
     ],
 )
