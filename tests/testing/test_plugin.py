@@ -45,6 +45,20 @@ def test_overridden(ottla_shared_broker, ottla_topic):
     assert failed == ["MSG_SIZE_TOO_LARGE"]
 """
 
+FAILING_TEARDOWN = """
+import pytest
+
+
+@pytest.fixture
+def untidy():
+    yield
+    raise RuntimeError("the teardown fails")
+
+
+def test_passes(untidy, ottla_broker):
+    pass
+"""
+
 REFUSED = """
 import pytest
 
@@ -112,6 +126,13 @@ def test_report_says_why_there_is_no_broker_and_what_a_broker_logged(tmp_path: P
     assert "the shared ones with the fixture ottla_settings" in said
     assert "Log of <OttlaBroker 0" in said
     assert "1 failed, 2 errors" in said
+
+
+def test_failure_after_a_broker_has_stopped_is_reported_like_any_other(tmp_path: Path) -> None:
+    (tmp_path / "test_teardown.py").write_text(FAILING_TEARDOWN)
+
+    assert "1 passed, 1 error" in (said := run(tmp_path))
+    assert "INTERNALERROR" not in said
 
 
 def test_example_of_each_client_on_the_page_runs(tmp_path: Path) -> None:
