@@ -140,9 +140,8 @@ class BrokerProcess:
         return self._ready
 
     def stderr(self) -> str:
-        """Everything written to standard error, over all starts; nothing after :meth:`leave`."""
-        if self._stderr is None:
-            return ""
+        """Everything written to standard error, over all starts."""
+        assert self._stderr is not None, "not started, or left for good"
         descriptor = self._stderr.fileno()
         # The broker writes where the descriptor stands, so that is left alone.
         content = os.pread(descriptor, os.fstat(descriptor).st_size, 0)

@@ -61,7 +61,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     wherever Ottla is installed, with the pytest that is there.
     """
     report = (yield).get_result()
-    if report.failed:
+    if report.failed and report.when != "teardown":  # By then, the logs may be gone.
         found: dict[str, object] = getattr(item, "funcargs", {})
         for name in (*_NEW, *_SHARED):
             used: Any = found.get(name)
