@@ -71,7 +71,8 @@ _ROWS: Final = (
         synonym="log.cleaner.delete.retention.ms",
         deletes=Deletes(least_with=str(INT64_MAX)),
         documentation="How long a tombstone (a record without a value) remains readable after it "
-        "has been compacted.",
+        "has been compacted. With the default value, it also waits up to about 35 days for the "
+        "groups that have not read it.",
     ),
     TopicSetting(
         key="file.delete.delay.ms",
@@ -268,9 +269,9 @@ _ROWS: Final = (
         unit="ms",
         synonym="log.retention.ms",
         deletes=Deletes(least_with="-1"),
-        documentation="A segment is deleted when its newest record is older than this. If you "
-        "lower it, or disk space is short, the broker also deletes the expired part of a segment. "
-        "-1: no time limit.",
+        documentation="How long a record is kept after it has arrived. A segment is deleted when "
+        "all its records have expired. If you lower the value, or disk space is short, the broker "
+        "also deletes the expired part of a segment. -1: no time limit.",
     ),
     TopicSetting(
         key="segment.bytes",
