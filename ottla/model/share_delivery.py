@@ -23,6 +23,14 @@ TRACEBACK_SEPARATOR: Final = "\n\x1e"
 """Between a cause and its traceback, which the state keeps as one text."""
 
 
+def is_error(cause: str) -> bool:
+    """Return whether an erasure must remove a stored cause, because it may quote its job.
+
+    :data:`LOST_CAUSE` stays: it also marks a running job that must not be retried.
+    """
+    return cause not in {"", LOST_CAUSE}
+
+
 class AcknowledgeType(IntEnum):
     """The outcome of a delivery; see ``share_groups.proto``. Kafka has all but ``RETURN``."""
 

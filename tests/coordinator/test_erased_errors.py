@@ -2,10 +2,12 @@
 
 import pytest
 
+from ottla.common.erasing.job_errors import value_without_errors
 from ottla.coordinator.share.requests import WriteShareState
 from ottla.model.erasures import Erasure, PartitionReach, TopicReach
 from ottla.model.errors import CoordinatorLoadInProgressError
 from ottla.model.replacing import replace
+from ottla.model.share_delivery import LOST_CAUSE
 from ottla.model.share_state import RecordState, SharePartitionId, ShareStateWrite, StoredRange
 from tests.coordinator.share_shell import ShareShell
 
@@ -13,6 +15,7 @@ FAILED = [
     StoredRange(offset, offset + 1, RecordState.AVAILABLE, 1, 0, cause)
     for offset, cause in enumerate(("reached", "later"))
 ]
+STARTED = StoredRange(0, 1, RecordState.AVAILABLE, 0, 0, LOST_CAUSE)
 
 
 @pytest.fixture
@@ -74,3 +77,20 @@ def test_checked_errors_wait_for_their_erasure_and_then_survive_a_failover(shell
     shell.reload()
 
     assert causes(shell) == ["reached", "later"]
+
+
+def test_started_job_keeps_the_mark_that_forbids_its_retry(shell):
+    shell.write(shell.read(), 1, 0, STARTED, FAILED[1])
+
+    shell.change_image(erasures=erasures(shell))
+
+    assert causes(shell) == [LOST_CAUSE, "later"]
+
+
+def test_rewritten_log_keeps_the_mark_that_forbids_a_retry(shell):
+    shell.write(shell.read(), 1, 0, STARTED, FAILED[1])
+    key, value, _ = shell.log[-1]
+
+    erased = value_without_errors(key, value)
+
+    assert (LOST_CAUSE.encode() in erased, b"later" in erased) == (True, False)

@@ -20,6 +20,7 @@ from ottla.common.record.records import record_bytes
 from ottla.common.record.rewriting import with_records
 from ottla.common.wire.group_records import read_record_value, write_record_value
 from ottla.common.wire.share_records import ShareStateKey, ShareStateValue, read_share_key
+from ottla.model.share_delivery import is_error
 
 _KEY_PREFIX: Final = ShareStateKey.RECORD_TYPE.to_bytes(2)
 
@@ -34,7 +35,7 @@ def value_without_errors(
     if key is None or value is None or not key.startswith(_KEY_PREFIX):
         return value
     state = read_record_value(ShareStateValue, value)
-    failed = [each for each in state.ranges if each.cause]
+    failed = [each for each in state.ranges if is_error(each.cause)]
     if failed and has_jobs is not None:
         place = read_share_key(key)
         assert isinstance(place, ShareStateKey)

@@ -23,7 +23,7 @@ from ottla.common.wire.malformed import MalformedError
 from ottla.common.wire.share_records import ShareStateKey, ShareStateRange, ShareStateValue
 from ottla.coordinator.effects import GroupRecord
 from ottla.coordinator.requests import NO_LEADER_EPOCH
-from ottla.coordinator.share.ranges import FINISHED, below, has_causes, merged, without_causes
+from ottla.coordinator.share.ranges import FINISHED, below, has_errors, merged, without_errors
 from ottla.coordinator.share.requests import ShareOffset
 from ottla.model.erasures import Erasure
 from ottla.model.errors import FencedLeaderEpochError, FencedStateEpochError, InvalidRequestError
@@ -157,9 +157,9 @@ class PartitionState:
     def apply_erasures(self, erasures: Sequence[Erasure]) -> GroupRecord | None:
         """Drop the causes that new ones of the cluster's erasures reach."""
         first, self._erasures_applied = self._erasures_applied, len(erasures)
-        if first >= len(erasures) or not has_causes(self._ranges):
+        if first >= len(erasures) or not has_errors(self._ranges):
             return None
-        self._ranges = without_causes(self._ranges, self._reached_end(erasures[first:]))
+        self._ranges = without_errors(self._ranges, self._reached_end(erasures[first:]))
         return self._new_snapshot()
 
     def _reached_end(self, erasures: Sequence[Erasure]) -> int:
@@ -182,8 +182,8 @@ class PartitionState:
             return None
         _check_write(write)
         changes = write.ranges
-        if write.erasures_applied < len(erasures) and has_causes(changes):
-            changes = without_causes(changes, self._reached_end(erasures[write.erasures_applied :]))
+        if write.erasures_applied < len(erasures) and has_errors(changes):
+            changes = without_errors(changes, self._reached_end(erasures[write.erasures_applied :]))
         ranges = self._merged(changes, write.start_offset)
         if len(ranges) > STORED_RANGES_MAX:
             raise InvalidRequestError(

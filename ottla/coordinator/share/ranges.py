@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ottla.model.ids import Offset
+from ottla.model.share_delivery import is_error
 from ottla.model.share_state import RecordState, StoredRange
 
 FINISHED: Final = RecordState.ACKNOWLEDGED
@@ -48,14 +49,17 @@ def below(stored: Sequence[StoredRange], end_offset: Offset) -> list[StoredRange
     ]
 
 
-def without_causes(stored: Sequence[StoredRange], end_offset: int) -> list[StoredRange]:
-    """Return ``stored`` without the causes of the ranges that begin before ``end_offset``."""
-    return [replace(each, cause="") if each.first_offset < end_offset else each for each in stored]
+def without_errors(stored: Sequence[StoredRange], end_offset: int) -> list[StoredRange]:
+    """Return ``stored`` without the errors of the ranges that begin before ``end_offset``."""
+    return [
+        replace(each, cause="") if each.first_offset < end_offset and is_error(each.cause) else each
+        for each in stored
+    ]
 
 
-def has_causes(stored: Sequence[StoredRange]) -> bool:
-    """Return whether any range has a cause."""
-    return any(each.cause for each in stored)
+def has_errors(stored: Sequence[StoredRange]) -> bool:
+    """Return whether any range has an error."""
+    return any(is_error(each.cause) for each in stored)
 
 
 def _put(ranges: list[StoredRange], new: StoredRange) -> None:

@@ -25,7 +25,7 @@ from ottla.coordinator.requests import ConsumerHeartbeatResult, ConsumerJoin, Gr
 from ottla.coordinator.share.group import ShareGroup
 from ottla.coordinator.share.loading import ShareLoading
 from ottla.coordinator.share.partition_state import PartitionState
-from ottla.coordinator.share.ranges import has_causes
+from ottla.coordinator.share.ranges import has_errors
 from ottla.coordinator.share.requests import (
     AlterShareOffsets,
     DeleteShareOffsets,
@@ -151,7 +151,7 @@ class ShareServing:
         """A leader's causes must wait for the erasures that it knows, which would drop them."""
         erasures = self._image.erasures
         for each in request.partitions:
-            if each.erasures_applied > len(erasures) and has_causes(each.ranges):
+            if each.erasures_applied > len(erasures) and has_errors(each.ranges):
                 raise CoordinatorLoadInProgressError(
                     "the group's coordinator has not received the latest erasure yet; retry"
                 )
