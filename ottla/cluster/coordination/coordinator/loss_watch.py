@@ -25,6 +25,7 @@ from ottla.cluster.coordination.coordinator.lags import Measure
 from ottla.cluster.replicas.partitions.lag_meter import Lag, Position
 from ottla.common.config.brokers.resume_settings import resumes_at_log_start
 from ottla.common.runtime.bounded_map import for_each
+from ottla.common.runtime.clock import Clock
 from ottla.common.runtime.scheduler import paced
 from ottla.common.runtime.waiting import wait_for_event
 from ottla.coordinator.known_logs import KnownLogs
@@ -82,7 +83,9 @@ class LossWatch:
         *,
         broker_id: BrokerId,
         configured: Mapping[str, str],
-        known_logs: KnownLogs | None = None,
+        clock: Clock,
+        known_logs: KnownLogs,
+        sweep_interval_ms: int,
         deletion_delay_ms: int = DELETION_DELAY_MS,
     ) -> None:
         """``configured`` are this broker's static settings."""
@@ -92,7 +95,9 @@ class LossWatch:
         self._broker_id = broker_id
         self._configured = configured
         self._deletion_delay_ms = deletion_delay_ms
-        self._known_logs = known_logs or KnownLogs()
+        self._clock = clock
+        self._known_logs = known_logs
+        self._sweep_interval_ms = sweep_interval_ms
         self._moves: list[Move] = []
         self._last_moves: list[Move] = []
         self._has_moves = asyncio.Event()
@@ -167,12 +172,11 @@ class LossWatch:
     async def look_up_unused(self) -> None:
         """Answer the shards' questions; see :mod:`ottla.coordinator.known_logs`."""
         known = self._known_logs
+        known.forget_old_answers(self._clock.now_ms(), self._sweep_interval_ms)
         if known.wanted:
             wanted = sorted(known.wanted)[:GROUP_LAG_SERIES_MAX]
             known.wanted.difference_update(wanted)
             found = await self._ask_leaders(Position(*each, _BEYOND_THE_END) for each in wanted)
-            topics = self._image().topic_names
-            known.offsets = {at: log for at, log in known.offsets.items() if at[0] in topics}
             known.offsets |= {
                 at[:2]: lag.offsets for at, lag in found.items() if lag.offsets is not None
             }

@@ -23,6 +23,7 @@ from tests.cluster.coordination.coordinator.group_world import GroupWorld
 from tests.cluster.world import ME, OTHER
 
 WEB = TopicPartition("web", 0)
+SWEEP_INTERVAL_MS = 600_000
 
 
 class Group:
@@ -42,7 +43,9 @@ class Group:
             self.measure,
             broker_id=ME,
             configured={},
+            clock=world.clock,
             known_logs=self.known_logs,
+            sweep_interval_ms=SWEEP_INTERVAL_MS,
             deletion_delay_ms=0,
         )
 
@@ -231,3 +234,16 @@ async def test_expiry_of_offsets_learns_from_the_leader_where_a_log_starts(group
     await group.watch.look_up_unused()
 
     assert not group.known_logs.marks_a_place(topic_id, 0, 50)
+
+
+@pytest.mark.parametrize(("sweeps", "is_kept"), [(1, False), (6, True)])
+async def test_offset_does_not_expire_because_its_log_was_empty_long_ago(group, sweeps, is_kept):
+    topic_id = group.world.image.topics[WEB.topic].topic_id
+    group.offsets = range(100, 100)
+    group.known_logs.marks_a_place(topic_id, 0, 100)
+    await group.watch.look_up_unused()
+
+    group.world.clock.passed_ms += sweeps * SWEEP_INTERVAL_MS
+    await group.watch.look_up_unused()
+
+    assert group.known_logs.marks_a_place(topic_id, 0, 100) is is_kept
