@@ -19,6 +19,7 @@ from contextlib import suppress
 from typing import Final
 
 from ottla.cluster.coordination.coordinator.unread import AskCoordinator, unread_in_cluster
+from ottla.cluster.coordination.delivery.backlogs import QueueBacklogs
 from ottla.cluster.coordination.delivery.partition import SharePartition
 from ottla.cluster.coordination.delivery.service import BrokerDeliveryService
 from ottla.cluster.coordination.delivery.tombstones import UnreadTombstones
@@ -27,7 +28,7 @@ from ottla.cluster.replicas.partitions.partition import Partition
 from ottla.common.config.brokers.share_settings import keeps_unfinished
 from ottla.model.errors import OttlaError
 from ottla.model.ids import Offset, TopicPartition
-from ottla.model.queues import COPY_RECORD, QueueIndex
+from ottla.model.queues import COPY_RECORD
 from ottla.storage.log_config import LogConfig
 
 VERIFICATION_TIMEOUT_MS: Final = 1_000
@@ -44,7 +45,7 @@ class QueueRetention:
         self._delivery = delivery
         self._ask = ask
         self._tombstones = UnreadTombstones(ask)
-        self._queues = QueueIndex()
+        self._backlogs = QueueBacklogs(delivery)
         self.hold_compaction()
 
     async def refresh(self) -> None:
@@ -59,7 +60,7 @@ class QueueRetention:
         return {
             name: max(hosted.start_offset, unfinished)
             for name, hosted in self._delivery.context.partitions.partitions.items()
-            if (unfinished := self._first_unfinished(hosted)) is not None
+            if (unfinished := self._backlogs.first_unfinished(hosted)) is not None
         }
 
     async def find_unread_tombstones(self) -> None:
@@ -77,9 +78,10 @@ class QueueRetention:
         for name, hosted in context.partitions.partitions.items():
             if hosted.settings.is_compacted:
                 needed_from = self._tombstones.needed_from(hosted, context.metadata.image)
-                if (unfinished := self._first_unfinished(hosted)) is not None:
+                if (unfinished := self._backlogs.first_unfinished(hosted)) is not None:
                     needed_from = min(needed_from, unfinished)
-                holds[hosted] = Hold(Offset(needed_from), bool(self._queues_of(name.topic)))
+                is_queue = bool(self._backlogs.queues_of(name.topic))
+                holds[hosted] = Hold(Offset(needed_from), is_queue)
         context.partitions.compaction_holds.known = holds
 
     async def unneeded_before(self, short: Sequence[Partition]) -> dict[TopicPartition, int]:
@@ -114,20 +116,7 @@ class QueueRetention:
         )
         return 0 if is_kept else shared.state.finished_before
 
-    def _first_unfinished(self, hosted: Partition) -> Offset | None:
-        """Return the lowest start offset of the partition's queues; ``None`` without any."""
-        name, starts = hosted.topic_partition, []
-        for group in self._queues_of(name.topic):
-            if (shared := self._delivery.partition(group, name)) is None:
-                starts.append(Offset(0))
-            elif group == name.topic or not shared.state.has_no_group:
-                starts.append(shared.state.finished_before)
-        return min(starts, default=None)
-
     def _kept(self) -> Iterator[tuple[Partition, SharePartition | None]]:
         for name, hosted in self._delivery.context.partitions.partitions.items():
-            for group in self._queues_of(name.topic):
+            for group in self._backlogs.queues_of(name.topic):
                 yield hosted, self._delivery.partition(group, name)
-
-    def _queues_of(self, topic: str) -> Sequence[str]:
-        return self._queues.of(topic, self._delivery.context.metadata.image.group_configs)

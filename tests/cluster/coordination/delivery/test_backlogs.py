@@ -4,7 +4,7 @@ import pytest
 
 from ottla.cluster.coordination.delivery.backlogs import QueueBacklogs
 from ottla.model.errors import TopicFullError
-from ottla.model.queues import KEEP_UNFINISHED
+from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED, OFFSET_RESET
 from ottla.model.share_delivery import AcknowledgeType
 from tests.cluster.world import ME, OTHER
 from tests.support.batches import batch
@@ -32,11 +32,36 @@ async def accepted(queue):
     return sum(not isinstance(each, TopicFullError) for each in results)
 
 
+async def add_audit_queue(queue):
+    audit = {OFFSET_RESET: "earliest", HELD_TOPICS: "jobs"}
+    await queue.publish(group_configs={**queue.image.group_configs, "audit": audit})
+
+
 async def test_full_queue_advises_workers(queue):
     assert "let workers finish jobs" in str(await queue.append(JOB, name="jobs"))
 
 
 async def test_finished_jobs_make_space_at_once(queue):
+    await queue.worker.acknowledge(0, 2, AcknowledgeType.ACCEPT)
+
+    assert await accepted(queue) == 2
+
+
+async def test_jobs_count_until_a_queue_of_another_name_has_finished_them_too(queue):
+    queue.store.groups.add("audit")
+    await add_audit_queue(queue)
+    audit = queue.member(group_id="audit")
+    await audit.take()
+
+    await queue.worker.acknowledge(0, 3, AcknowledgeType.ACCEPT)
+    await audit.acknowledge(0, 1, AcknowledgeType.ACCEPT)
+
+    assert await accepted(queue) == 1
+
+
+async def test_jobs_do_not_count_for_a_deleted_group_of_another_name(queue):
+    await add_audit_queue(queue)
+
     await queue.worker.acknowledge(0, 2, AcknowledgeType.ACCEPT)
 
     assert await accepted(queue) == 2
