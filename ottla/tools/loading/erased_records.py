@@ -1,12 +1,10 @@
 """Keeps erased records from being loaded while the replicas still have them."""
 
-import base64
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Literal
-from uuid import UUID
 
 from msgspec.structs import replace
 
@@ -15,6 +13,7 @@ from ottla.common.erasing.origins import Origin, fingerprints_of
 from ottla.common.erasing.selectors import Selector, SelectorIndex
 from ottla.common.postgresql.exact_values import json_text
 from ottla.model.ids import TopicPartition
+from ottla.storage.uuid_text import uuid_to_text
 from ottla.tools.loading.decoding import Decoder
 from ottla.tools.loading.ledger import Entry
 from ottla.tools.loading.messages import Record
@@ -23,14 +22,9 @@ type EpochEnd = Callable[[TopicPartition, int], int | None]
 """Returns the offset at which a leader epoch has ended, if it has."""
 
 
-def topic_id_text(topic_id: UUID) -> str:
-    """Return a topic's id as Kafka's clients write it."""
-    return base64.urlsafe_b64encode(topic_id.bytes).decode().rstrip("=")
-
-
 def covers_earlier_topic(selector: Selector, entry: Entry) -> bool:
     """An erasure also covers the earlier topics of its topic's name, but not the later ones."""
-    erasure, is_other = selector.erasure, topic_id_text(selector.topic.topic_id) != entry.topic_id
+    erasure, is_other = selector.erasure, uuid_to_text(selector.topic.topic_id) != entry.topic_id
     return is_other and erasure.covers_namesakes and entry.created_ms <= erasure.requested_at_ms
 
 
@@ -87,7 +81,7 @@ class ErasedRecords:
     def _selecting(self, topic_id: str, record: Record) -> Selector | None:
         origin = self._origin(record)
         for each in self._index.candidates(origin):
-            is_selected = each.selects(origin) and topic_id_text(each.topic.topic_id) == topic_id
+            is_selected = each.selects(origin) and uuid_to_text(each.topic.topic_id) == topic_id
             if is_selected and not self._has_reused_offset(each, record):
                 return each
         return None

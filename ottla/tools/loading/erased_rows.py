@@ -27,9 +27,10 @@ from ottla.common.erasing.selectors import Selector, SelectorIndex
 from ottla.common.postgresql.names import column_name, quoted
 from ottla.common.postgresql.table import Column, Table, as_json
 from ottla.common.record.tabular import KEY, OFFSET, PARTITION, RAW_VALUE, TIMESTAMP
+from ottla.storage.uuid_text import uuid_to_text
 from ottla.tools.loading import row_origins
 from ottla.tools.loading.decoding import Decoder
-from ottla.tools.loading.erased_records import covers_earlier_topic, topic_id_text
+from ottla.tools.loading.erased_records import covers_earlier_topic
 from ottla.tools.loading.ledger import Entry
 from ottla.tools.loading.messages import Record
 from ottla.tools.loading.row_keys import EVENT_COLUMNS, EVENT_KEY
@@ -105,7 +106,7 @@ class ErasedRows:
         return replace(entry, offsets=self._rewound(found))
 
     def _is_same_topic(self, selector: Selector) -> bool:
-        return topic_id_text(selector.topic.topic_id) == self._entry.topic_id
+        return uuid_to_text(selector.topic.topic_id) == self._entry.topic_id
 
     def _applies(self, selector: Selector) -> bool:
         return self._is_same_topic(selector) or covers_earlier_topic(selector, self._entry)

@@ -41,6 +41,8 @@ _RETRY_S: Final = 10.0
 """A failing call can hold up loading for three seconds."""
 _WARN_EVERY_S: Final = 600.0
 _EPOCHS_CACHED: Final = 10_000
+_PROBLEM_ERASED: Final = "an erasure has removed the reason, which may have quoted a record"
+"""Replaces a problem until the next attempt, because the topic is still not being read."""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -123,11 +125,12 @@ class Erasures:
             if not entry.topic_id or self._progress(entry) != self._progress(before):
                 raise MovedError
             if selectors:
-                ledger.clear_problem(name)
                 self._delete_letters(ledger.letters(name), entry, selectors)
                 if entry.table is not None:
                     entry = self._delete_rows(connection, ledger, entry, selectors, topic)
                 ledger.store(name, replace(entry, has_erasures=True))
+                if entry.problem is not None:
+                    ledger.note_problem(name, _PROBLEM_ERASED)
             ledger.store_progress(name, self.cluster_id, self.end)
 
     def _delete_letters(

@@ -152,14 +152,6 @@ class Ledger:
             f"erasures_applied = {erasures_applied:d} WHERE {self._row(topic)}"
         )
 
-    def clear_problem(self, topic: str) -> None:
-        """Remove a problem, which may quote an erased record. One that lasts is noted again."""
-        self._connection.execute(
-            "UPDATE ottla.loads SET problem = NULL, followed_at = now() "
-            "WHERE loader = $1 AND topic = $2 AND problem IS NOT NULL",
-            [self._loader, topic],
-        )
-
     def forget_dropped_tables(self) -> None:
         """Remove their origins, dead letters and problems, all of which can have records."""
         self._connection.execute(_FORGET_DROPPED, [self._loader])

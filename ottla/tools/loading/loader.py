@@ -189,6 +189,7 @@ class Loader:
                 del self._followed[name]
             elif entry.problem is not None and copy.is_idle:  # It had no record to fail again.
                 self._ledger.note_problem(name, None)
+                del self._followed[name]  # It may have missed deletions while it was stopped.
         self._ledger.note_followed(self._followed)
         if self._topics:
             self._ledger.keep_problems_of(self._topics)

@@ -9,9 +9,9 @@ import psycopg
 import pytest
 
 from ottla.common.record.captured_tables import TABLES_TOPIC
+from ottla.storage.uuid_text import uuid_to_text
 from ottla.testing.broker_process import BrokerProcess
 from ottla.tools.connect import loaders
-from ottla.tools.loading.erased_records import topic_id_text
 from ottla.tools.loading.loader import RETRY_S, Loader
 from ottla.tools.loading.messages import Batch, Record, Start, Topic
 from tests.support.repository import ROOT
@@ -59,7 +59,7 @@ class Task:
         self.logs[topic, 0], self.logs[topic, 1] = [], []
         self.topic_ids[topic] = uuid4()
         self.topics[topic] = Topic(
-            id=topic_id_text(self.topic_ids[topic]),
+            id=uuid_to_text(self.topic_ids[topic]),
             partitions=[0, 1],
             cleanup_policy=policy,
             delete_retention_ms=DAY_MS,

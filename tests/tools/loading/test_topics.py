@@ -100,6 +100,19 @@ def test_compacted_topic_is_loaded_again_if_tombstones_may_have_expired(task):
     assert task.start().run().rows("stock") == [(2, 2), (9, 9)]
 
 
+@pytest.mark.parametrize("erases", [False, True])
+def test_stopped_topic_is_loaded_again_if_tombstones_may_have_expired(task, erases):
+    task.create("stock", "compact")
+    for number in (1, 2):
+        task.send("stock", {"n": number}, {"id": number})
+    task.start().run().logs["stock", 0][0] = None
+    task.sql("UPDATE ottla.loads SET problem = 'full', followed_at = now() - interval '2 days'")
+    if erases:
+        task.erase("stock", from_replicas=False, key={"id": 7})
+
+    assert task.start().run().run().rows("stock") == [(2, 2)]
+
+
 def test_loader_continues_from_the_offsets_of_a_destination_that_went_back(task):
     task.send("t", {"id": 1})
     task.start(key=["id"]).run()
