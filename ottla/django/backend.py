@@ -157,7 +157,7 @@ class OttlaBackend(BaseTaskBackend):
         state = self._results.load(result_id)
         if state is None and (row := unsent_row(result_id, self.alias)) is not None:
             state = state_of(decode(bytes(row.value)), row.queue_name)
-        # A task that was sent meanwhile has got its state before it left the outbox.
+        # The task may have left the outbox meanwhile, and got its state.
         if (state := state or self._results.load(result_id)) is None:
             raise TaskResultDoesNotExist(result_id)
         return result_of(task_of(state, self.alias), state, self.alias)
