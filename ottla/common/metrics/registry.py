@@ -3,9 +3,10 @@
 Two kinds of metric:
 
 * *Events* are counted where they happen, in :mod:`~ottla.common.metrics.counters`. Hot paths keep
-their series (``metrics.produced_bytes.labels("web")``), so that they look it up once, not per
-batch. * *States* (ends of logs, free space) are not tracked but asked for at each scrape:
-:meth:`BrokerMetrics.render` calls the function given as ``sampler``.
+  their series (``metrics.produced_bytes.labels("web")``), so that they look it up once, not per
+  batch.
+* *States* (ends of logs, free space) are not tracked but asked for at each scrape:
+  :meth:`BrokerMetrics.render` calls the function given as ``sampler``.
 
 Names end with their unit, in base units (seconds, bytes), as Prometheus asks for. Events are
 counted by topic; only states, which exist per partition anyway, are exported by partition.

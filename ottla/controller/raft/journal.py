@@ -15,8 +15,9 @@ Rules
   whenever it is opened*. Rewriting it on opening truncates a torn tail, aligns the log with the
   snapshot, and persists data that the previous process may have left only in the page cache.
 * A file that lost its last groups looks intact, so a witness (:mod:`ottla.common.runtime.witness`)
-records the durable term, vote and commit index. These never decrease, whichever version writes the
-journal. A copy of the witness is ignored: it may have been made later than that of the journal.
+  records the durable term, vote and commit index. These never decrease, whichever version writes
+  the journal. A copy of the witness is ignored: it may have been made later than that of the
+  journal.
 
 Positions: ``base_index`` is the last entry before the log. A snapshot contains it, and only its
 term is kept here. (A log that has never been compacted begins after entry 1 of term 0, which is the

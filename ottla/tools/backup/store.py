@@ -6,8 +6,9 @@
     data/000001/000000.log        the files that backup 1 wrote; later backups may use them too
     damaged/000001/000000.log     empty; a verification could not read the file of this name
     erasures/000003               the cluster's first three erasures
-    (:mod:`ottla.tools.backup.erasures`) erasures/location             how the cluster knows this
-    location (:mod:`ottla.tools.backup.location`)
+                                  (:mod:`ottla.tools.backup.erasures`)
+    erasures/location             how the cluster knows this location
+                                  (:mod:`ottla.tools.backup.location`)
 
 A backup writes only into its own directory under ``data/``, and then creates its manifest
 (:mod:`ottla.tools.backup.attempt`). Pruning removes manifests, and then the files that no manifest

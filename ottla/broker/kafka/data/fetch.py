@@ -4,8 +4,8 @@ A request takes one of three paths, which differ in cost but not in their result
 
 * a consumer with a session sends only changes (:mod:`ottla.broker.kafka.data.fetch_sessions`);
 * for any other, the broker finds the changes itself
-(:mod:`ottla.broker.kafka.data.fetch_implicit`); * the *plain* path keeps nothing. It serves unusual
-requests, and all when the sessions are full.
+  (:mod:`ottla.broker.kafka.data.fetch_implicit`);
+* the *plain* path keeps nothing. It serves unusual requests, and all when the sessions are full.
 
 The service reads and waits. A response carries the log's bytes unchanged.
 
