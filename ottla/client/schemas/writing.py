@@ -44,7 +44,7 @@ from ottla.common.schemas.codec.numpy_values import is_of_numpy, without_numpy
 from ottla.common.schemas.codec.protobuf_types import Descriptor
 from ottla.common.schemas.codec.reviewing import write_tolerant_json
 from ottla.common.schemas.codec.second_attempt import write_again
-from ottla.common.schemas.model import Reference, ResolvedSchema, Schema, SchemaType
+from ottla.common.schemas.model import Reference, Schema, SchemaType
 from ottla.common.schemas.parsing import is_built_in_import
 from ottla.common.schemas.protobuf_positions import declared_first, path_in
 from ottla.common.schemas.writer_schema import WriterSchema
@@ -247,10 +247,8 @@ class SchemaWriter:
             exact = partial(write_json, is_key=part == "key")
             tolerant = partial(write_tolerant_json, is_key=part == "key", must_read=True)
             return _framed(schema_id, exact, tolerant)
-        schema = avro_schema(kind)
-        codec = await asyncio.to_thread(codec_for, ResolvedSchema(schema))
-        writers = _writers(codec, kind, part)
-        return _framed(await self._register(subject, schema), *writers)
+        schema_id = await self._register(subject, avro_schema(kind))
+        return _framed(schema_id, *_writers(await self._registry.codec(schema_id), kind, part))
 
     async def _register_file(
         self, subject: str, file: Descriptor, registered: dict[str, Reference]

@@ -144,7 +144,7 @@ async def test_only_the_first_value_of_a_class_needs_requests(advertising, fake)
         await asyncio.gather(*(producer.send("web", User("a", age)) for age in range(20)))
         producer.send_nowait("web", User("a", 1))
 
-    paths = ["/subjects/web-value", "/subjects/web-value/versions"]
+    paths = ["/subjects/web-value", "/subjects/web-value/versions", "/schemas/ids/1"]
     assert [path for _, path, _ in fake.requests] == paths
 
 

@@ -5,6 +5,7 @@ from uuid import UUID
 
 import pytest
 import pytest_asyncio
+from pydantic import RootModel
 
 from ottla.client import Producer
 from ottla.client.admin.key_sample import recent_record
@@ -65,5 +66,14 @@ async def test_producer_writes_bare_bytes_by_the_contract(api):
 
     async with Producer(str(api.broker.addresses.grpc)) as producer:
         await producer.send_and_wait(topic, "BGFi")  # base64, as in JSON
+
+    assert (await recent_record(api.admin, topic)).value[5:] == AMBIGUOUS
+
+
+async def test_producer_writes_bare_bytes_by_a_class_of_its_own(api):
+    topic = unique()
+
+    async with Producer(str(api.broker.addresses.grpc), value_schema="avro") as producer:
+        await producer.send_and_wait(topic, RootModel[bytes](AMBIGUOUS))
 
     assert (await recent_record(api.admin, topic)).value[5:] == AMBIGUOUS
