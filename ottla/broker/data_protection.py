@@ -25,7 +25,8 @@ PROTECTION_REMOVED: Final = Event("access.protection_removed", Severity.WARNING)
 async def protect_data(config: BrokerConfig, parts: BrokerParts) -> None:
     """Record the broker's protection; raises :exc:`InvalidConfigError` if it is too weak."""
     image = parts.control.applied.image
-    if missing := " and ".join(_provided(config).lacks(image.required_protection)):
+    provided = _provided(config)
+    if missing := " and ".join(provided.lacks(image.required_protection)):
         if not config.access.resets_protection:
             raise InvalidConfigError(
                 f"this cluster's data is protected by {missing}, which the settings of this start "
@@ -33,14 +34,7 @@ async def protect_data(config: BrokerConfig, parts: BrokerParts) -> None:
                 f"protection for everyone, start with --insecure ({RESET_PROTECTION}=true)"
             )
         emit(PROTECTION_REMOVED, removed=missing)
-    await _record(config, parts)
-
-
-async def _record(config: BrokerConfig, parts: BrokerParts) -> None:
-    provided, required = _provided(config), parts.control.applied.image.required_protection
-    is_lower = bool(provided.lacks(required))
-    is_new = provided.restricts_clients and provided != parts.control.applied.image.data_protection
-    if config.access.resets_protection if is_lower else is_new:
+    if missing or (provided.restricts_clients and provided != image.data_protection):
         request = RecordDataProtection(protection=provided)
         serve = parts.control.controller.serve
         await until_controlled(partial(serve, request, timeout_ms=ADMIN_TIMEOUT_DEFAULT_MS), parts)

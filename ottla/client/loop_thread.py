@@ -156,6 +156,17 @@ class _SocketLoopThread(LoopThread):
             threading.Event().wait()  # it cannot end, because `threading` has forgotten it
 
 
+def call_once[Result](
+    work: Coroutine[Any, Any, Result], *, timeout_s: float | None = None
+) -> Result:
+    """Run a coroutine as :meth:`LoopThread.call` does, for a caller that keeps no thread."""
+    thread = LoopThread.acquire()
+    try:
+        return thread.call(work, timeout_s=timeout_s)
+    finally:
+        thread.release()
+
+
 def report_exception(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Report an exception in a callback, unless nothing is lost by it.
 

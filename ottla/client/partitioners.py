@@ -13,21 +13,8 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from ottla.common.record.key_hash import (
-    crc32_partition,
-    murmur2,
-    partition_for_key,
-)
+from ottla.common.record.key_hash import crc32_partition, partition_for_key
 from ottla.model.contract import CRC32, MURMUR2
-
-__all__ = [
-    "PARTITIONERS",
-    "Partitioner",
-    "crc32_partitioner",
-    "murmur2",
-    "next_sticky_partition",
-    "partition_for_key",
-]
 
 Partitioner = Callable[[bytes | None, Sequence[int], Sequence[int]], int]
 """``partitioner(key, all_partitions, available_partitions) -> partition``, as in kafka-python and

@@ -9,7 +9,7 @@ from uuid import UUID
 
 from ottla.model.derived_topics import has_internal_keys
 from ottla.model.errors import InvalidRequestError, PolicyViolationError
-from ottla.model.metadata_levels import SELECTIONS, VERSIONS
+from ottla.model.metadata_levels import SELECTIONS, upgrade_needed
 from ottla.model.replacing import replace
 
 KEYS_PER_ERASURE_MAX: Final = 50_000
@@ -23,10 +23,7 @@ _ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 def check_erasure_level(metadata_level: int) -> None:
     """Raise :exc:`PolicyViolationError` unless all brokers can apply this version's erasures."""
     if metadata_level < SELECTIONS:
-        raise PolicyViolationError(
-            f"erasing needs Ottla {VERSIONS[SELECTIONS]} on all brokers; run "
-            "`ottla cluster finish-upgrade` first"
-        )
+        raise PolicyViolationError(upgrade_needed("erasing", SELECTIONS))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,7 @@ timestamps and decimals are strings, and bytes are base64.
 """
 
 import syslog
-from collections.abc import Coroutine, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache, cached_property, partial
 from typing import Any, Final
@@ -27,7 +27,7 @@ from quixstreams.models import (
     Serializer,
 )
 
-from ottla.client.loop_thread import LoopThread
+from ottla.client.loop_thread import call_once
 from ottla.client.profile import LOCAL_BOOTSTRAP, Profile
 from ottla.client.schemas.errors import (
     NoSchemaRegistryError,
@@ -74,7 +74,7 @@ class Schemas:
         self._profile = profile
         self._kafka = kafka
         self.contracts = Contracts(kafka)
-        self._has_subject = cache(lambda subject: _call(self.registry.has_subject(subject)))
+        self._has_subject = cache(lambda subject: call_once(self.registry.has_subject(subject)))
 
     def has_schema(self, topic: str, part: str) -> bool:
         """Return whether a topic's keys or values are encoded by a schema without an argument."""
@@ -121,7 +121,7 @@ class Schemas:
             )
         user, password = self._kafka.get("sasl.username"), self._kafka.get("sasl.password")
         return SchemaRegistryClientConfig(
-            url=",".join(_call(self.registry.urls())),
+            url=",".join(call_once(self.registry.urls())),
             basic_auth_user_info=None if user is None else f"{user}:{password}",
             **tls_files(self._kafka),
         )
@@ -144,7 +144,9 @@ class SchemaDeserializer(Deserializer):
                 return self._json(value, ctx)
         try:
             registry = self._schemas.registry
-            codec = registry.cached_codec(frame.schema_id) or _call(registry.codec(frame.schema_id))
+            codec = registry.cached_codec(frame.schema_id) or call_once(
+                registry.codec(frame.schema_id)
+            )
             return self._json(codec.to_json(frame.body), ctx)
         except (SchemaNotFoundError, NoSchemaRegistryError, SchemaMismatchError) as error:
             raise SerializationError(f"the data names schema {frame.schema_id}: {error}") from error
@@ -191,7 +193,7 @@ class SchemaSerializer(Serializer):
         given_key, given_value = (value, None) if is_key else (None, value)
         record = ctx.topic, given_key, given_value, self._schemas.contracts.of(ctx.topic)
         try:
-            key, content = writer.try_encode(*record) or _call(writer.encode(*record))
+            key, content = writer.try_encode(*record) or call_once(writer.encode(*record))
         except SchemaMismatchError as error:
             subject = f"{ctx.topic}-{'key' if is_key else 'value'}"
             raise SerializationError(f"the data does not match {subject}: {error}") from error
@@ -242,11 +244,3 @@ def _advertised_urls(kafka: Mapping[str, Any]) -> list[str]:
         )
     # Of several listeners, prefer those that are encrypted like the application's.
     return [url for url in urls if url.startswith(f"{scheme}:")] or urls
-
-
-def _call[T](work: Coroutine[Any, Any, T]) -> T:
-    thread = LoopThread.acquire()
-    try:
-        return thread.call(work)
-    finally:
-        thread.release()

@@ -9,7 +9,7 @@ from typing import Final
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.importing import RETENTION_SETTINGS, Import
 from ottla.client.admin.logs import describe_existing
-from ottla.client.loop_thread import LoopThread
+from ottla.client.loop_thread import call_once
 from ottla.client.settings import ProducerSettings, connection_options
 from ottla.model.administration import ConfigResource
 from ottla.model.errors import TopicAuthorizationError
@@ -47,8 +47,4 @@ def open_topic(
             rows = Import(topic, found, is_new=is_new)
             await rows.keep(admin, size_bytes // partitions, _log.info)
 
-    thread = LoopThread.acquire()
-    try:
-        thread.call(check())
-    finally:
-        thread.release()
+    call_once(check())

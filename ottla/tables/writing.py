@@ -12,7 +12,7 @@ from ottla.client import blocking
 from ottla.client.admin.session import AdminSession
 from ottla.client.contracts import ContractCalls
 from ottla.client.errors import RecordsFailedError
-from ottla.client.loop_thread import LoopThread
+from ottla.client.loop_thread import call_once
 from ottla.client.schemas.json_encoding import JsonEncoder, json_encoder
 from ottla.client.schemas.reading import registry_of
 from ottla.client.schemas.topic_schemas import TopicSchemas
@@ -164,11 +164,7 @@ def _encoders(
         fields = DescribedJson([values.schema.resolved], is_typed=True).kind
         return _Encoders(keys, values, {each.name for each in fields if each.type == pa.int64()})
 
-    thread = LoopThread.acquire()
-    try:
-        return thread.call(load())
-    finally:
-        thread.release()
+    return call_once(load())
 
 
 def _records(

@@ -1,14 +1,14 @@
 """A queue for tests, which retries at once, and can run a job function until nothing is left."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from typing import Any, Final, Unpack
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Final, Unpack
 
 from ottla.client.admin.admin import Admin
 from ottla.client.admin.dead_letters import DeadLetter
 from ottla.client.admin.queue_state import QueueDescription
 from ottla.client.clock import monotonic_ms
-from ottla.client.loop_thread import LoopThread
+from ottla.client.loop_thread import call_once
 from ottla.client.producer.producer import Producer
 from ottla.client.serialization import GivenHeaders
 from ottla.client.settings import WorkerOptions
@@ -54,7 +54,7 @@ class OttlaQueue:
                 for handle in sent:
                     await handle
 
-        _call(send)
+        call_once(send())
 
     def run(
         self, function: JobFunction, *, timeout_s: float = WAIT_S, **options: Unpack[WorkerOptions]
@@ -113,12 +113,4 @@ class OttlaQueue:
             async with Admin(self._direct_grpc, profile="") as admin:
                 return await work(admin)
 
-        return _call(connected)
-
-
-def _call[T](work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-    thread = LoopThread.acquire()
-    try:
-        return thread.call(work())
-    finally:
-        thread.release()
+        return call_once(connected())

@@ -8,12 +8,8 @@ from aiokafka.partitioner import murmur2 as murmur2_of_aiokafka
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ottla.client.partitioners import (
-    crc32_partitioner,
-    murmur2,
-    next_sticky_partition,
-    partition_for_key,
-)
+from ottla.client.partitioners import crc32_partitioner, next_sticky_partition
+from ottla.common.record.key_hash import murmur2, partition_for_key
 
 # From Kafka's own UtilsTest.testMurmur2, as the signed integers that Java prints.
 KNOWN_HASHES = {

@@ -6,7 +6,7 @@ side ends the call once all outcomes are stored.
 """
 
 import asyncio
-from collections.abc import Awaitable, Iterable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from ottla.broker.grpc.record_messages import received_records
@@ -20,6 +20,7 @@ from ottla.broker.grpc.subscribe_requests import (
 from ottla.cluster.api.gate import StreamEnd
 from ottla.cluster.api.subscribe import Delivery, SubscribeService, Subscription
 from ottla.common.grpc.streams import next_request, send_whole
+from ottla.common.runtime.bounded_map import finish_all
 from ottla.common.runtime.response_memory import Reservation, ResponseMemory
 from ottla.common.runtime.scheduler import Work, start_scheduled
 from ottla.common.runtime.sharing import joined_once
@@ -59,7 +60,7 @@ class SubscribeCall:
             for task in tasks:
                 task.cancel()
             done.result()
-            await _all(each.finish() for each in self._by_topic.values())
+            await finish_all(each.finish() for each in self._by_topic.values())
         finally:
             for subscription in self._by_topic.values():
                 subscription.close()
@@ -136,13 +137,6 @@ def _response(topic: str, delivery: Delivery) -> Iterator[bytes]:
     ack_ids = iter(delivery.ack_ids()) if delivery.subscription_id else None
     for part in delivery.parts:
         yield received_records(part.records, part.partition, part.delivery_count, ack_ids)
-
-
-async def _all(calls: Iterable[Awaitable[None]]) -> None:
-    """Wait for all calls, and then raise the first error."""
-    for outcome in await asyncio.gather(*calls, return_exceptions=True):
-        if outcome is not None:
-            raise outcome
 
 
 async def _first_to_end(tasks: list[asyncio.Task[None]], end: StreamEnd) -> asyncio.Task[None]:

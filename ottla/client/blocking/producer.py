@@ -16,7 +16,7 @@ from ottla.client.blocking.client import BlockingClient, connection_attempts
 from ottla.client.errors import BufferFullError, ClientClosedError
 from ottla.client.group_offsets import ConsumerGroupMetadata, OffsetAndMetadata
 from ottla.client.headers import checked_headers
-from ottla.client.loop_thread import LoopThread
+from ottla.client.loop_thread import LoopThread, call_once
 from ottla.client.producer import process_exit
 from ottla.client.producer.accumulator import ProducerStatistics, TopicQueues
 from ottla.client.producer.declaring import serialized
@@ -87,11 +87,7 @@ class DeliveryHandle(RecordHandle):
                     "this process was forked after the record was sent, and only its parent gets "
                     "the outcome; call flush() before the fork"
                 )
-            thread = LoopThread.acquire()
-            try:
-                thread.call(wait_for_outcome(self), timeout_s=timeout_s)
-            finally:
-                thread.release()
+            call_once(wait_for_outcome(self), timeout_s=timeout_s)
 
 
 class Producer(BlockingClient):

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Final
 
+from ottla.common.config.effective_settings import DISCARD_ARCHIVE, Settings
 from ottla.common.config.topic_setting import split_list
 from ottla.common.config.topic_settings import (
     DELETION_PROTECTION,
     KEY_TTL,
     RESTORE_INCOMPLETE,
-    effective_value,
     is_being_restored,
 )
 from ottla.model.errors import PolicyViolationError, TopicDeletionDisabledError
@@ -28,7 +28,6 @@ _LIMITS: Final = {
     "delete": ("retention.ms", "retention.bytes"),
 }
 """The settings that limit what a topic keeps under each cleanup policy."""
-_DISCARD: Final = "remote.log.delete.on.disable"
 
 
 def check_deletion_enabled(broker_configs: Mapping[str, str]) -> None:
@@ -73,30 +72,25 @@ def check_keeps_records(
         return
     if is_being_restored(after):
         raise protection_error(topic, f"{RESTORE_INCOMPLETE.key} cannot be set")
-    if added := _ways(after, defaults_after) - _ways(before, defaults_before):
+    old, new = Settings(before, defaults_before), Settings(after, defaults_after)
+    if added := _ways(new) - _ways(old):
         raise protection_error(topic, f"{min(added)} cannot be added to its {_POLICY}")
-    old, new = dict(_limits(before, defaults_before)), dict(_limits(after, defaults_after))
-    for key, limit in new.items():
-        if limit < old.get(key, inf):
-            was = effective_value(key, topic_configs=before, broker_configs=defaults_before)
-            value = effective_value(key, topic_configs=after, broker_configs=defaults_after)
+    old_limits = dict(_limits(old))
+    for key, limit in _limits(new):
+        if limit < old_limits.get(key, inf):
+            was, value = old.value(key), new.value(key)
             change = f"change from {was} to {value}" if was != value else "take effect"
             raise protection_error(topic, f"{key} cannot {change}, which deletes records")
 
 
-def _ways(configs: Mapping[str, str], defaults: Mapping[str, str]) -> set[str]:
-    return set(split_list(effective_value(_POLICY, topic_configs=configs, broker_configs=defaults)))
+def _ways(settings: Settings) -> set[str]:
+    return set(split_list(settings.value(_POLICY)))
 
 
-def _limits(configs: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[tuple[str, int]]:
+def _limits(settings: Settings) -> Iterator[tuple[str, int]]:
     """Yield the settings that limit what a topic keeps; a lower number keeps less."""
-
-    def value(key: str) -> str:
-        return effective_value(key, topic_configs=configs, broker_configs=defaults)
-
-    ways = sorted(_ways(configs, defaults))
-    for key in (KEY_TTL.key, *(key for way in ways for key in _LIMITS[way])):
-        if (limit := int(value(key))) >= 0:
+    for key in (KEY_TTL.key, *(key for way in sorted(_ways(settings)) for key in _LIMITS[way])):
+        if (limit := int(settings.value(key))) >= 0:
             yield key, limit
-    if value(_DISCARD) == "true" and configs.get("remote.storage.enable") == "false":
-        yield _DISCARD, 0
+    if settings.discards_archive:
+        yield DISCARD_ARCHIVE, 0

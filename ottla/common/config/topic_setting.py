@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from ottla.common.config.deletion import Deletes
 from ottla.model.errors import InvalidConfigError
-from ottla.model.metadata_levels import FIRST_LEVEL, VERSIONS
+from ottla.model.metadata_levels import FIRST_LEVEL, upgrade_needed
 
 Value = bool | int | float | str | tuple[str, ...]
 """What the text of a setting stands for."""
@@ -94,10 +94,7 @@ class TopicSetting(Struct, frozen=True, kw_only=True):
             return
         for key in (self.key, self.synonym):
             if configs.get(key) is not None:
-                raise InvalidConfigError(
-                    f"{key} needs Ottla {VERSIONS[self.metadata_level]} on all brokers; run "
-                    "`ottla cluster finish-upgrade` first"
-                )
+                raise InvalidConfigError(upgrade_needed(key, self.metadata_level))
 
     def parse(self, text: str) -> Value:
         """Return what ``text`` stands for; :exc:`InvalidConfigError` if it is not a value."""

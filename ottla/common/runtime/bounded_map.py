@@ -1,4 +1,4 @@
-"""Calls a coroutine function for many items, a few at a time."""
+"""Runs many calls side by side, and reports their first error."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
@@ -33,3 +33,13 @@ async def for_each[T, R](
             worker.result()  # the group ignores a call that was cancelled, as by a closed channel
         return [results[index] for index in range(len(listed))]
     raise failure
+
+
+async def finish_all[R](calls: Iterable[Awaitable[R]]) -> list[R]:
+    """Wait for all calls, so that none takes effect later; then raise the first error."""
+    results: list[R] = []
+    for result in await asyncio.gather(*calls, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
+        results.append(result)
+    return results

@@ -1,8 +1,7 @@
 """Calls the leaders of partitions for a backup or a restore."""
 
-import asyncio
 import math
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -13,6 +12,7 @@ from ottla.client.backoff import Retries
 from ottla.client.metadata import UNKNOWN_TOPIC_WAIT_MS
 from ottla.client.offset_lookup import EARLIEST, FirstFrom, Question, question_message
 from ottla.client.routing import ask_leaders, no_leader
+from ottla.common.runtime.bounded_map import finish_all
 from ottla.model.errors import (
     BrokerNotAvailableError,
     OttlaError,
@@ -64,7 +64,9 @@ class Leaders:
         addresses = self.session.metadata.snapshot.brokers
         if missing := [each for each in broker_ids if each not in addresses]:
             raise BrokerNotAvailableError(f"broker {missing[0]} does not serve; start it")
-        return await _all(self.session.call_at(addresses[b], method, request) for b in broker_ids)
+        return await finish_all(
+            self.session.call_at(addresses[b], method, request) for b in broker_ids
+        )
 
     async def offsets(
         self,
@@ -180,13 +182,3 @@ def _count_request(partition: TopicPartition, offsets: range) -> _Request:
     request = question_message(partition, FirstFrom(offsets.start))
     request.count_until, request.count_aborted, request.count_exactly = offsets.stop, True, True
     return request
-
-
-async def _all[T](calls: Iterable[Awaitable[T]]) -> list[T]:
-    """Wait for all calls, so that none takes effect later; then raise the first error."""
-    results: list[T] = []
-    for result in await asyncio.gather(*calls, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
-        results.append(result)
-    return results

@@ -64,20 +64,16 @@ def test_finishing_the_upgrade_ends_its_finding(old, sample, user):  # noqa: F81
         with pytest.raises(OttlaError) as early:
             new.check_level({new.key: "1"}, sample.level)
         blocked = str(early.value)
-        assert command == user.copy(
-            "common/config/topic_setting.py", "cluster finish-upgrade", blocked
-        )
+        assert command == user.copy("model/metadata_levels.py", "cluster finish-upgrade", blocked)
         with pytest.raises(OttlaError) as early:
             reached_topics(ClusterImage(cluster_id="", metadata_level=sample.level), ["web"])
         blocked = str(early.value)
-        assert command == user.copy("model/erasure_requests.py", "cluster finish-upgrade", blocked)
+        assert command == user.copy("model/metadata_levels.py", "cluster finish-upgrade", blocked)
         blocked = rejection_of_held_topics()
-        assert command == user.copy(
-            "controller/group_configs.py", "cluster finish-upgrade", blocked
-        )
+        assert command == user.copy("model/metadata_levels.py", "cluster finish-upgrade", blocked)
 
         blocked = rejection_of_a_network()
-        assert command == user.copy("controller/access.py", "cluster finish-upgrade", blocked)
+        assert command == user.copy("model/metadata_levels.py", "cluster finish-upgrade", blocked)
 
         with user.resolving(
             "tools/health/cluster_checks.py:check_versions",

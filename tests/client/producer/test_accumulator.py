@@ -5,12 +5,12 @@ from itertools import pairwise
 import pytest
 
 from ottla.client.errors import BufferFullError, DeliveryTimeoutError
-from ottla.client.partitioners import partition_for_key
 from ottla.client.producer.accumulator import Accumulator, TopicQueues
 from ottla.client.producer.delivery import Appended, RecordHandle
 from ottla.client.producer.ledger import Ledger
 from ottla.client.settings import ProducerSettings
 from ottla.common.record.batch import RecordBatch
+from ottla.common.record.key_hash import partition_for_key
 from ottla.common.record.reader import iterate_records
 from ottla.model.errors import MessageTooLargeError, UnknownTopicOrPartitionError
 

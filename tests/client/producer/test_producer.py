@@ -11,9 +11,9 @@ from ottla.client.errors import (
     NoBrokersAvailableError,
     TopicNotLoadedError,
 )
-from ottla.client.partitioners import partition_for_key
 from ottla.client.producer.delivery import RecordHandle, RecordMetadata
 from ottla.client.producer.producer import Producer
+from ottla.common.record.key_hash import partition_for_key
 from ottla.model.errors import (
     InvalidTopicError,
     MessageTooLargeError,

@@ -9,7 +9,7 @@ import pytest
 
 from ottla.client import ConfigChange, ConfigResource, Consumer, TopicPartition
 from ottla.client.admin.queue_creation import own_configs
-from ottla.client.partitioners import partition_for_key
+from ottla.common.record.key_hash import partition_for_key
 from ottla.tools.backup.errors import BackupError
 from ottla.tools.backup.interim import Placement
 from ottla.tools.backup.restore_deleted import restore_deleted

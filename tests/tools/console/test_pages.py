@@ -8,7 +8,8 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 import pytest
 
 from ottla.client import Consumer, Producer
-from ottla.client.partitioners import crc32_partitioner, partition_for_key
+from ottla.client.partitioners import crc32_partitioner
+from ottla.common.record.key_hash import partition_for_key
 from ottla.model.ids import TopicPartition
 from tests.integration.access.secured_broker import CONNECTOR
 

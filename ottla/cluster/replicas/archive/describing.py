@@ -6,9 +6,9 @@ records, so they cannot tell which schemas these need, and the description has a
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from ottla.common.config.effective_settings import Settings
 from ottla.common.config.topic_settings import (
     TOPIC_SETTINGS,
-    effective_value,
     foreign_setting,
     is_being_restored,
 )
@@ -72,13 +72,9 @@ def _described_topic(topic: TopicImage, defaults: Mapping[str, str]) -> Describe
 
 
 def _is_archived(topic: TopicImage, defaults: Mapping[str, str]) -> bool:
-    def value(key: str) -> str:
-        return effective_value(key, topic_configs=topic.configs, broker_configs=defaults)
-
-    is_disabled = topic.configs.get("remote.storage.enable") == "false"
-    is_discarded = is_disabled and value("remote.log.delete.on.disable") == "true"
-    if is_discarded or is_being_restored(topic.configs):
+    settings = Settings(topic.configs, defaults)
+    if settings.discards_archive or is_being_restored(topic.configs):
         return False
     if any(each.archive and not each.archive.is_empty for each in topic.partitions):
         return True
-    return value("remote.storage.enable") == "true" and "compact" not in value("cleanup.policy")
+    return settings.value("remote.storage.enable") == "true" and not settings.has_policy("compact")

@@ -16,7 +16,7 @@ from ottla.common.config.brokers.values import Choice, Flag, Kind, Number
 from ottla.common.config.deletion import Deletes
 from ottla.common.config.topic_settings import DEAD_LETTERS_ALLOWED, INT32_MAX
 from ottla.model.limits import CONSUMER_GROUP_MEMBERS_MAX, TOPIC_NAME_CHARACTERS_MAX
-from ottla.model.queues import HELD_TOPICS, KEEP_UNFINISHED
+from ottla.model.queues import DEAD_LETTER_PREFIX, HELD_TOPICS, KEEP_UNFINISHED
 from ottla.model.replacing import replace
 
 LOCK_DURATION_MAX_MS: Final = 12 * 3_600_000
@@ -33,7 +33,6 @@ RETRY_BACKOFF_MAX_MS: Final = 7 * 86_400_000
 
 CREATES_DEAD_LETTER_TOPICS: Final = "errors.deadletterqueue.auto.create.topics.enable"
 DEAD_LETTER_TOPIC: Final = "errors.deadletterqueue.topic.name"
-DEAD_LETTER_TOPIC_PREFIX: Final = "dlq."
 
 _DURATION: Final = re.compile(
     r"by_duration:P(?=.)(?:([0-9]{1,6})D)?"
@@ -69,10 +68,10 @@ _HELD_TOPICS_MAX: Final = 100
 class _DeadLetterTopic(Struct, frozen=True):
     @property
     def takes(self) -> str:
-        return f"a topic name that starts with {DEAD_LETTER_TOPIC_PREFIX!r}, or nothing"
+        return f"a topic name that starts with {DEAD_LETTER_PREFIX!r}, or nothing"
 
     def canonical(self, text: str) -> str | None:
-        is_valid = text.startswith(DEAD_LETTER_TOPIC_PREFIX) and _is_topic_name(text)
+        is_valid = text.startswith(DEAD_LETTER_PREFIX) and _is_topic_name(text)
         return text if is_valid or not text else None
 
 
