@@ -244,11 +244,30 @@ async def _create_dead_letter_topic(
     if not exists:
         return await _create(admin, topic)
     if is_new:
-        # A client may have created it automatically. A broker that does not know it yet is
-        # behind a concurrent call, which has set everything.
-        with suppress(UnknownTopicOrPartitionError):
-            await _set_missing(admin, ConfigResource.topic(topic.name), topic.configs)
+        await _complete_dead_letter_topic(admin, topic)
     return False
+
+
+async def _complete_dead_letter_topic(admin: ShareGroupAdmin, topic: NewTopic) -> None:
+    """A client may have created it automatically, without its settings.
+
+    If they cannot be read, a concurrent or interrupted call is taken to have set them. Otherwise
+    letters wait, and the queue's description says why.
+    """
+    resource = ConfigResource.topic(topic.name)
+    try:
+        changes = await _missing(admin, resource, topic.configs)
+    except UnknownTopicOrPartitionError, TopicAuthorizationError:
+        return
+    if changes:
+        await admin.alter_configs({resource: changes})
+
+
+async def _missing(
+    admin: ShareGroupAdmin, resource: ConfigResource, settings: Mapping[str, str]
+) -> list[ConfigChange]:
+    present = await own_configs(admin, resource)
+    return [ConfigChange(key, value) for key, value in settings.items() if key not in present]
 
 
 async def _set_missing(
@@ -258,9 +277,7 @@ async def _set_missing(
     *,
     validate_only: bool = False,
 ) -> None:
-    present = await own_configs(admin, resource)
-    changes = [ConfigChange(key, value) for key, value in settings.items() if key not in present]
-    if changes:
+    if changes := await _missing(admin, resource, settings):
         await admin.alter_configs({resource: changes}, validate_only=validate_only)
 
 

@@ -13,10 +13,11 @@ from pathlib import Path
 import pytest
 
 from ottla.cli.access.commands import acl
-from ottla.client import Admin, Consumer, Producer, Worker
+from ottla.client import Admin, Consumer, NewTopic, Producer, Worker
 from ottla.model.acls import word
 from ottla.model.errors import ClusterAuthorizationError
 from ottla.model.purposes import NAME, PURPOSES, rules_for, rules_to_revoke
+from ottla.model.queues import DEAD_LETTER_DEFAULTS
 from tests.docs.test_tutorial import BROKERS, steps
 from tests.integration.access.secured_broker import PASSWORD, USER
 from tests.integration.access.test_unmatchable import run
@@ -61,6 +62,14 @@ async def test_producer_and_consumer_in_a_group_work(broker):
         await it.commit()
 
     assert record.value == b"sold"
+
+
+async def test_celery_completes_a_queue_whose_creation_another_process_has_begun(broker):
+    await broker.admin.create_topics([NewTopic("dlq.bills", configs=DEAD_LETTER_DEFAULTS)])
+    await grant_only(broker, "--celery bills")
+
+    async with Admin(broker.address, **LOGIN) as admin:
+        assert await admin.create_queue("bills")
 
 
 async def test_job_is_scheduled_and_worked_on(broker):

@@ -96,10 +96,10 @@ class Warehouse(Feature):
             raise FaultError("\n".join(faults))
 
     def column(self, table, name):
-        """Return the markers in a column."""
+        """Return the markers in a column. A loader adds a field's column after it has the table."""
         try:
             return markers_in(self.database.sql(f"SELECT {name} FROM {table}").fetchall())
-        except psycopg.errors.UndefinedTable:
+        except psycopg.errors.UndefinedTable, psycopg.errors.UndefinedColumn:
             return set()
 
     def places(self):
