@@ -34,6 +34,8 @@ _log: Final = logging.getLogger(__name__)
 
 _REASON_CHARACTERS_MAX: Final = 1_000
 _ATTEMPTS_MAX: Final = 10
+_ATTEMPT_S: Final = 5.0
+"""An attempt may wait for a controller that has just died, while the transaction times out."""
 _RETRY_DELAY_S: Final = 0.5
 _OF_THE_SYSTEM: Final = (IgnoreMessage, OttlaError, OSError)
 """These errors of a deserializer say nothing about its record."""
@@ -131,7 +133,7 @@ class DeadLetters:
 
     def _copy(self, message: Message, reason: str) -> None:
         topic = message.topic()
-        ids = self._retrying(partial(self._app._topic_manager.ids_of, [topic]))
+        ids = self._retrying(partial(self._app._topic_manager.ids_of, [topic], _ATTEMPT_S))
         place = {
             names.TOPIC: topic,
             names.TOPIC_ID: ids.get(topic, b"").hex(),
@@ -163,7 +165,7 @@ class DeadLetters:
 
     def _create_topic(self) -> None:
         manager = self._app._topic_manager
-        if not manager.ids_of([self._topic]):
+        if not manager.ids_of([self._topic], _ATTEMPT_S):
             new = NewTopic(self._topic, 1, config=dict(DEAD_LETTER_DEFAULTS))
             admin = manager._admin.admin_client
             admin.create_topics([new], request_timeout=manager._timeout)[self._topic].result()

@@ -119,7 +119,7 @@ class Progress:
     def _look(self, admin: AdminClient, consumer: Consumer, announcements: Consumer) -> None:
         began_ms = time.time_ns() // 1_000_000
         watermarks = dict(self.mark.watermarks)
-        while message := announcements.poll(0):
+        while (message := announcements.poll(0)) is not None:
             if message.error() is None:
                 announced = msgspec.json.decode(message.value(), type=Watermark)
                 watermarks[message.key().decode()] = announced
@@ -196,12 +196,24 @@ def probing_consumer(connection: Mapping[str, Any], group: str) -> Consumer:
     return reader(connection, group, {"fetch.message.max.bytes": 1024, "fetch.wait.max.ms": 10})
 
 
+def _probe(consumer: Consumer, timeout_s: float) -> Message | None:
+    """Poll a probing consumer. Compare the result with ``None``, because a tombstone is false.
+
+    After many responses with only an empty batch, as an erasure leaves at the end of a partition,
+    librdkafka reports each further one as too large. It still passes that batch.
+    """
+    while (message := consumer.poll(timeout_s)) is not None:
+        if (error := message.error()) is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
+            break
+    return message
+
+
 def _has_record(admin: AdminClient, consumer: Consumer, topic: str, size: int) -> bool:
     """Return whether a topic has a committed record."""
     unseen = set(end_offsets(admin, topic, size))
     consumer.assign([TopicPartition(*each, OFFSET_BEGINNING) for each in unseen])
     try:
-        while unseen and (message := consumer.poll(ANSWER_TIMEOUT_S)):
+        while unseen and (message := _probe(consumer, ANSWER_TIMEOUT_S)) is not None:
             if not is_end(message):
                 return True
             unseen.discard((topic, message.partition()))
@@ -220,7 +232,7 @@ def _descriptions(admin: AdminClient, consumer: Consumer) -> list[tuple[bytes, b
     end = end_offsets(admin, TABLES_TOPIC, 1).get((TABLES_TOPIC, 0), 0)
     consumer.assign([TopicPartition(TABLES_TOPIC, 0, OFFSET_BEGINNING)])
     pairs = []
-    while message := consumer.poll(ANSWER_TIMEOUT_S):
+    while (message := consumer.poll(ANSWER_TIMEOUT_S)) is not None:
         if not is_end(message):
             pairs.append((message.key(), message.value()))
         elif message.offset() >= end:
@@ -272,7 +284,9 @@ def with_records(consumer: Consumer, ends: Offsets, committed: Offsets) -> Offse
     consumer.assign([TopicPartition(*each, offset) for each, offset in starts.items()])
     left, unseen = dict(ends), set(ends)
     deadline_s = time.monotonic() + ANSWER_TIMEOUT_S
-    while unseen and (message := consumer.poll(max(0.0, deadline_s - time.monotonic()))):
+    while unseen:
+        if (message := _probe(consumer, max(0.0, deadline_s - time.monotonic()))) is None:
+            break
         partition = (message.topic(), message.partition())
         unseen.discard(partition)
         # A transaction that is open ends the partition before its end.

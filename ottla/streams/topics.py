@@ -11,7 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from quixstreams.models import Topic, TopicAdmin, TopicConfig, TopicManager
 from quixstreams.models.topics.exceptions import TopicNotFoundError
 
@@ -66,11 +66,16 @@ def deserializing_through(wrapper: Callable[..., Any], topics: Sequence[Topic]) 
 
 
 class AdminOfEachThread(TopicAdmin, threading.local):
-    """Quix Streams replaces its client at each use, which would cancel another thread's request."""
+    """Replaces its client at each use. If threads shared one, that would cancel their requests."""
 
     def __init__(self, shared: TopicAdmin) -> None:
         self._config = shared._config
+
+    @property
+    def admin_client(self) -> AdminClient:
+        """Quix Streams keeps a client that has had an error, which may wait for a dead broker."""
         self._inner_admin = None
+        return super().admin_client
 
 
 class ClusterTopics(TopicManager):
@@ -97,10 +102,11 @@ class ClusterTopics(TopicManager):
         limits = self._limits_of_changelog()
         return super().changelog_topic(*args, config=_copied(config, limits), **others)
 
-    def ids_of(self, names: Iterable[str]) -> dict[str, bytes]:
+    def ids_of(self, names: Iterable[str], timeout_s: float | None = None) -> dict[str, bytes]:
         """Return the ids of those of the topics that exist."""
         admin, ids = self._admin.admin_client, {}
-        asked = admin.describe_topics(TopicCollection(list(names)), request_timeout=self._timeout)
+        topics = TopicCollection(list(names))
+        asked = admin.describe_topics(topics, request_timeout=timeout_s or self._timeout)
         for name, response in asked.items():
             try:
                 ids[name] = b64decode(f"{response.result().topic_id}==", b"-_")
