@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from ottla.model.ids import NO_BROKER, TopicPartition
+from ottla.model.topic_names import TRANSACTION_STATE
 from simulation.checks.invariants import Invariants
 from simulation.machines.node import BrokerMachine, BrokerProcess
 from simulation.world import World
@@ -55,7 +56,8 @@ class Drills:
         self._world.run_until_nothing(
             lambda: self._still_leads(process, partition), HANDOVER_MAX_MS, "Recovers"
         )
-        self._world.run_until_nothing(self._unfinished(partition), MARKERS_MAX_MS, "MarkersFollow")
+        unfinished = self._unfinished(partition, process.number)
+        self._world.run_until_nothing(unfinished, MARKERS_MAX_MS, "MarkersFollow")
         process.resume()
 
     def _leader_after_warm_up(self, partition: TopicPartition, verb: str) -> BrokerProcess:
@@ -75,7 +77,7 @@ class Drills:
         assert image is not None, partition
         return f"{process.name} leads {partition}" if image.leader == process.number else None
 
-    def _unfinished(self, partition: TopicPartition) -> Callable[[], str | None]:
+    def _unfinished(self, partition: TopicPartition, paused: int) -> Callable[[], str | None]:
         """Return what names a transaction that is open now, for as long as it stays open."""
         ledger = self._invariants.ledger(partition)
         end_offset = ledger.committed_end
@@ -85,6 +87,9 @@ class Drills:
             assert image is not None, partition
             if image.leader == NO_BROKER or len(image.in_sync_replicas) < ledger.min_insync_needed:
                 return None  # nothing can be committed
+            states = self._invariants.image.topics.get(TRANSACTION_STATE)
+            if states and any(each.replicas == (paused,) for each in states.partitions):
+                return None  # The topic was created while all other brokers were drained.
             process = self._machines[image.leader].process
             replica = None if process is None else process.partition(partition)
             stable = 0 if replica is None else replica.log.last_stable_offset(ledger.committed_end)
