@@ -192,8 +192,8 @@ def check_compiled(facts: Facts) -> Iterator[Finding]:
         yield Finding(
             severity=Severity.NOTE,
             check="compiled code",
-            problem=f"Broker {named(brokers)} handles records with interpreted code, which makes "
-            "gRPC, HTTP, compaction and erasures slower.",
+            problem="These brokers handle records with interpreted code, which makes gRPC, HTTP, "
+            f"compaction and erasures slower: {named(brokers)}.",
             remedy=f"On its machine, {HOW_TO_COMPILE}. Then restart the broker.",
         )
 

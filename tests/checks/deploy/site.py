@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import time
+import tomllib
 from contextlib import ExitStack, closing, contextmanager
 
 import pytest
@@ -30,7 +31,8 @@ PACKAGES = """
 cat /etc/resolv.conf > resolv.conf; cp --remove-destination resolv.conf /etc/resolv.conf
 mount -t tmpfs tmpfs /run
 printf '#!/bin/sh\\nexit 101' | install /dev/stdin /usr/sbin/policy-rc.d
-install="apt-get install -y -qq --no-install-recommends openssh-server sudo faketime python3-venv"
+packages="openssh-server sudo faketime python3-venv gcc libc6-dev"
+install="apt-get install -y -qq --no-install-recommends $packages"
 $install || { apt-get update -qq; $install; }
 """
 LOGIN = f"""
@@ -60,8 +62,10 @@ EOF
 ln -s ../sshd.service /etc/systemd/system/multi-user.target.wants/
 """
 # The servers have no route out, so an upgrade finds its packages in /opt/offline.
-RELEASE = """
-/opt/ottla/bin/pip wheel -q --wheel-dir /opt/offline setuptools './clone[buckets,schemas]'
+_TO_BUILD = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
+RELEASE = f"""
+/opt/ottla/bin/pip wheel -q --wheel-dir /opt/offline {shlex.join(_TO_BUILD)}
+/opt/ottla/bin/pip wheel -q --wheel-dir /opt/offline './clone[buckets,schemas]'
 rm /opt/offline/ottla-*
 /opt/ottla/bin/pip install -q '/var/release[buckets,schemas]'
 printf '[global]\\nno-index = true\\nfind-links = /opt/offline\\n' > /etc/pip.conf
@@ -78,8 +82,9 @@ def build_image(directory):
     with closing(Machine(directory, "localhost", isolated=False)) as image:
         clone = image.home / "clone"
         for name in ("ottla", "systemd"):
-            shutil.copytree(ROOT / name, clone / name, ignore=shutil.ignore_patterns("*.pyc"))
-        for name in ("pyproject.toml", "README.md", "LICENSE"):
+            built = shutil.ignore_patterns("*.pyc", "*.so")
+            shutil.copytree(ROOT / name, clone / name, ignore=built)
+        for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
             shutil.copy(ROOT / name, clone)
         download(image.enter, PACKAGES, DEBIAN_FRONTEND="noninteractive")
         systemd.remove_units(image)
