@@ -40,9 +40,14 @@ def _without_ttl_ms(configs: Mapping[str, str]) -> float:
 
 
 def check_expired(world: World, batches: Sequence[RecordBatch], kept_ms: float, where: str) -> None:
-    """Raise :exc:`Violation` if one of the deleted ``batches`` is younger than ``kept_ms``."""
+    """Raise :exc:`Violation` if one of the deleted ``batches`` is younger than ``kept_ms``.
+
+    A transaction's marker may go at any age, because the records before it go too.
+    """
     for batch in batches:
         header = batch.header
+        if header.is_control:
+            continue
         is_stamped = header.timestamp_type is TimestampType.LOG_APPEND_TIME
         age_ms = true_ms(world) - max(
             0 if is_stamped else header.base_timestamp, header.max_timestamp
