@@ -119,6 +119,23 @@ def test_control_batch_of_the_first_producer_id_must_be_a_marker():
     assert world.content(0, ".log") == b""
 
 
+@pytest.mark.parametrize(
+    "roll",
+    [
+        lambda log: log.roll_if_open_for(100, now_ms=NOW_MS),
+        lambda log: log.roll_if_due(now_ms=NOW_MS),
+    ],
+    ids=["open for too long", "older than segment.ms"],
+)
+def test_segment_that_was_begun_by_a_clock_far_ahead_is_closed_after_its_correction(roll):
+    world, ahead_ms = World(), NOW_MS + 10**11
+    world.append(batch(at_ms=NOW_MS), now_ms=NOW_MS)
+    world.log.roll(now_ms=ahead_ms)
+    world.append(batch(at_ms=NOW_MS), now_ms=ahead_ms)
+
+    assert roll(world.log)
+
+
 def test_record_from_the_future_has_waited_since_its_append():
     world = World()
     for later_ms in (1_000, 1_050):

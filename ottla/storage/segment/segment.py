@@ -336,11 +336,12 @@ class Segment:
 
         Unlike :meth:`has_room_for` this goes by the clock alone, from the first record or from when
         this process first saw the segment, whichever is later: old records that are being loaded
-        now must not each get a segment of their own.
+        now must not each get a segment of their own. A time as far in the future counts too,
+        because it is from a clock that was wrong.
         """
         if self.extent.size_bytes == 0:
             return False
-        return now_ms - max(self.waiting_since_ms(), self.created_ms) > age_ms
+        return abs(now_ms - max(self.waiting_since_ms(), self.created_ms)) > age_ms
 
     def waiting_since_ms(self) -> int:
         """Return since when its first batch has been there; it must have one.
