@@ -102,6 +102,7 @@ def test_every_exemption_is_for_a_row():
 
 
 @pytest.mark.extended
+@pytest.mark.timeout(180)  # It computes for up to half a minute, beside three other workers.
 async def test_cost_of_common_changes_does_not_grow_but_that_of_a_listing_does():
     listing = "METADATA of all topics"
     uses = {name: USES[name] for name in QUICK} | {listing: PARTS["kafka"][listing]}
