@@ -251,8 +251,8 @@ async def _create_dead_letter_topic(
 async def _complete_dead_letter_topic(admin: ShareGroupAdmin, topic: NewTopic) -> None:
     """A client may have created it automatically, without its settings.
 
-    If they cannot be read, a concurrent or interrupted call is taken to have set them. Otherwise
-    letters wait, and the queue's description says why.
+    If they cannot be read, a concurrent or interrupted call is assumed to have set them. If that is
+    wrong, letters wait, and the queue's description says why.
     """
     resource = ConfigResource.topic(topic.name)
     try:

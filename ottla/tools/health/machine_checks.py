@@ -194,7 +194,7 @@ def check_compiled(facts: Facts) -> Iterator[Finding]:
             check="compiled code",
             problem="These brokers handle records with interpreted code, which makes gRPC, HTTP, "
             f"compaction and erasures slower: {named(brokers)}.",
-            remedy=f"On its machine, {HOW_TO_COMPILE}. Then restart the broker.",
+            remedy=f"On their machines, {HOW_TO_COMPILE}. Then restart the brokers.",
         )
 
 
