@@ -168,7 +168,7 @@ class DeadLetters:
         if not manager.ids_of([self._topic], _ATTEMPT_S):
             new = NewTopic(self._topic, 1, config=dict(DEAD_LETTER_DEFAULTS))
             admin = manager._admin.admin_client
-            admin.create_topics([new], request_timeout=manager._timeout)[self._topic].result()
+            admin.create_topics([new], request_timeout=_ATTEMPT_S)[self._topic].result()
 
     def _retrying[T](self, request: Callable[[], T]) -> T:
         """Librdkafka does not repeat an administrative request if its broker fails."""
