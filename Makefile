@@ -234,7 +234,7 @@ integration: $(READY) ## only the tests that start broker processes
 	@$(PYTEST) -m "integration and not upgrade" $(IN_TESTS)
 
 streams: $(STREAMS)  ## ottla.streams, in an environment of its own
-	@$(PY) -m compat.system_packages $(JAVA) || [ $$? = 77 ]
+	@$(PY) -m compat.system_packages pg_ctlcluster=postgresql pgbouncer $(JAVA) || [ $$? = 77 ]
 	@.venv-streams/bin/python -m pytest -q --no-skips tests/streams
 
 .PHONY: setup-streams smoke-streams
